@@ -1,11 +1,10 @@
 import { expect, test } from "bun:test";
-import type { CallObserver } from "../../src/commands/scripting/surroundings.ts";
 import { SINCE } from "../../src/state_versions.ts";
 import { storedRunners } from "./typed_runner.ts";
 
 const IDLE = "redis.call('OBJECT', 'IDLETIME', 'k')";
 const CLEAN = `if ${IDLE} >= 3 then redis.call('DEL', 'k') end return 'done'`;
-const ADVICE = /attempt to .*OBJECT IDLETIME is unknown in a script that may write/;
+const ADVICE = /^ERR OBJECT IDLETIME is unknown in a script that may write/;
 
 const open = storedRunners();
 
@@ -17,12 +16,10 @@ function start() {
 
 test.each([
   CLEAN,
-  `return tonumber(${IDLE}) > 3`,
-  `return ${IDLE} * 1000 > tonumber('3000')`,
-  `for _, key in ipairs(redis.call('KEYS', '*')) do
-     if 3 < redis.pcall('object', 'idletime', key) then redis.call('DEL', key) end
-   end`,
-])("a script that may write cannot compare an idle time: %s", (script) => {
+  `return ${IDLE}`,
+  `return (tonumber(${IDLE}) or 0) ~= 0`,
+  "return redis.pcall('object', 'idletime', 'k')",
+])("a script that may write gets an error for the idle time of an undeclared key: %s", (script) => {
   const { ask, run } = start();
   expect(run(script)).toMatch(ADVICE);
   ask(["FUNCTION", "LOAD", `#!lua name=l\nredis.register_function('f', function() ${script} end)`]);
@@ -35,22 +32,12 @@ test.each([
   [`if #KEYS < 1 then return string.format('idle: %d', ${IDLE}) end`, "idle: -1"],
   [`if tonumber('1') > 0 then return 'idle: ' .. ${IDLE} end`, "idle: unknown"],
   ["return 1 > 0 and redis.call('OBJECT', 'IDLETIME', 'missing')", null],
-])("a script that may write can record an idle time: %s", (script, reply) => {
-  expect(start().run(script)).toBe(reply);
-});
-
-test("only the client's node warns of the placeholder, and only once", () => {
+  [CLEAN, expect.stringMatching(/attempt to compare .*OBJECT IDLETIME is unknown/)],
+  ["return redis.call('PUBLISH', 'c', 'm')", 0],
+])("an entry of version 13 keeps its placeholder: %s", (script, reply) => {
   const { context, run } = start();
-  const lines: string[] = [];
-  context.scripting!.outlets = { publish() {}, log: (_level, text) => void lines.push(text) };
-  run(`return ${IDLE}`);
-  expect(lines).toEqual([]);
-  context.callObserver = { onCallStart() {}, onCallEnd() {} } as Partial<
-    CallObserver
-  > as CallObserver;
-  run(`return ${IDLE}`);
-  run(`return ${IDLE}`);
-  expect(lines).toEqual([expect.stringContaining("OBJECT IDLETIME is unknown")]);
+  context.version = SINCE.noInventedNumbers - 1;
+  expect(run(script)).toEqual(reply);
 });
 
 test("a read gets the idle time, and earlier entries of the log keep their results", () => {

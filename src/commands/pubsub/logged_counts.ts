@@ -1,11 +1,11 @@
 /**
- * Subscriptions are not replicated. For a script that may call PUBSUB, the client's node therefore
- * writes its subscriber counts to the log with the script, and every node answers from these
- * counts.
+ * Subscriptions are not replicated. For a script that may call PUBSUB, or use the result of
+ * PUBLISH, the client's node therefore writes its subscriber counts to the log with the script, and
+ * every node answers from these counts.
  */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { err, type Reply } from "../../resp/reply.ts";
+import { err, type Reply, Status } from "../../resp/reply.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { globMatches } from "../glob.ts";
 import { unknownSubcommandOrArity } from "../help.ts";
@@ -21,6 +21,17 @@ export interface LoggedCounts {
   readonly patterns: number;
   /** Only for a script that may call OBJECT IDLETIME, whose answer also differs between nodes. */
   readonly idleTimes?: LoggedIdleTimes;
+  /** Only for a script that may use the result of PUBLISH or SPUBLISH. */
+  readonly receivers?: LoggedReceivers;
+}
+
+export interface LoggedReceivers {
+  /** The results for the channels that the script is expected to publish to. */
+  readonly named: readonly (readonly [name: Bytes, publish: number, spublish: number])[];
+  /** All patterns, if they and all channels are logged. The result for any channel follows. */
+  readonly patterns?: LoggedCounts["channel"];
+  /** Whether the script may use the result for a channel that is not named. */
+  readonly mayUseOthers: boolean;
 }
 
 /** The idle times of a script's declared keys at its client's node. */
@@ -39,6 +50,35 @@ const NOT_LISTED = err(
 const NOT_COUNTED = err(
   "The subscribers of this channel were not counted for the script: pass it as an argument, or try again",
 );
+
+/** The result of a PUBLISH that the script was found to ignore. It is not a number. */
+const NOT_NEEDED = new Status("the subscribers were not counted");
+
+/**
+ * The result of PUBLISH or SPUBLISH in a script. After an error, the message must not be sent.
+ * `asked` is called with a channel whose count may be needed again.
+ */
+export function receiversFromCounts(
+  counts: LoggedCounts | undefined,
+  space: CountedSpace,
+  channel: Bytes,
+  { work, asked }: { work: WorkMeter; asked: (name: Bytes) => void },
+): Reply {
+  if (counts?.receivers === undefined) return NOT_NEEDED;
+  const { named, patterns, mayUseOthers } = counts.receivers;
+  work.spend(named.length + counts[space].length);
+  if (patterns === undefined) {
+    if (mayUseOthers) asked(channel);
+    const found = named.find(([name]) => name === channel);
+    if (found !== undefined) return found[space === "channel" ? 1 : 2];
+    return mayUseOthers ? NOT_COUNTED : NOT_NEEDED;
+  }
+  let receivers = counts[space].find(([name]) => name === channel)?.[1] ?? 0;
+  for (const [pattern, count] of space === "channel" ? patterns : []) {
+    if (globMatches(pattern, channel, work)) receivers += count;
+  }
+  return receivers;
+}
 
 /** Answers the subcommand `name` of PUBSUB. `asked` is called with each requested channel. */
 export function answerFromCounts(

@@ -20,6 +20,7 @@ import {
   type RunnableCommand,
 } from "../command.ts";
 import { OUT_OF_MEMORY } from "../memory_limit.ts";
+import { receiversFromCounts } from "../pubsub/logged_counts.ts";
 import { protocolSample } from "../server/debug.ts";
 import { timeReply } from "../server/time.ts";
 import { parseWait, parseWaitAof } from "../server/wait.ts";
@@ -39,10 +40,10 @@ import { isUnknownAt } from "../since.ts";
 import { scriptUnitsMax } from "./metering.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { encodeForScript } from "./values.ts";
-import { idleTimePlaceholder, loggedIdleTime } from "./idle_time.ts";
+import { IDLE_TIME_UNKNOWN, loggedIdleTime } from "./idle_time.ts";
 import { introspect, mayIntrospect } from "./introspection.ts";
 import { onlyFrees } from "../tenants/metered.ts";
-import { legacyBlockRefusal, legacyTable } from "./legacy.ts";
+import { legacyBlockRefusal, legacyIdleTime, legacyTable } from "./legacy.ts";
 import { estimate } from "../../storage/meters/estimates.ts";
 
 /** Finds commands and checks their arity. */
@@ -147,8 +148,8 @@ export class ScriptCalls implements ScriptHost {
    * already seen; undefined if there are none.
    */
   observedErrors: Set<Bytes> | undefined;
-  /** The placeholder that OBJECT IDLETIME has returned, if any. */
-  idleTimePlaceholder: Reply | undefined;
+  /** Whether OBJECT IDLETIME has returned the placeholder of version 13. */
+  hasLegacyIdleTime = false;
   readonly #code: Bytes;
 
   constructor(
@@ -294,17 +295,25 @@ export class ScriptCalls implements ScriptHost {
     return OK;
   }
 
-  /** PUBLISH: returns 0, because the number of receivers differs between nodes. */
+  /** PUBLISH: returns the number of receivers that the client's node has logged with the script. */
   publish(space: "channel" | "shard", argv: readonly Bytes[]): Reply {
+    const { tenant, ops, callObserver, subscribers } = this.#context;
+    const { outlets } = this.#surroundings;
+    const reply = this.version < SINCE.noInventedNumbers
+      ? 0
+      : receiversFromCounts(subscribers, space, argv[1], {
+        work: ops.work,
+        asked: (name) => outlets.onSubscriberCountRequest?.(tenant.id, name),
+      });
+    if (reply instanceof ErrorReply) return reply;
     // The message is buffered until the script ends.
     this.#memory.keep(ITEM_BYTES + totalBytesOf(argv));
-    const { tenant, ops, callObserver } = this.#context;
     ops.work.charge(MESSAGE_UNITS);
     // Only the client's node forwards the message to other shards.
     const isForAll = space === "channel" && ops.shards.isSharded && callObserver !== undefined;
-    this.#surroundings.outlets.publish(tenant.id, space, argv[1], argv[2], isForAll);
+    outlets.publish(tenant.id, space, argv[1], argv[2], isForAll);
     if (tenant.traits.reachesReplicas) this.#context.effects?.add(argv);
-    return 0;
+    return reply;
   }
 
   /**
@@ -404,8 +413,11 @@ export class ScriptCalls implements ScriptHost {
       !this.#context.isLocal && this.version >= SINCE.unknownKeyUse;
     if (!isIdleTimeInLog) return reply;
     const { subscribers, ops, db } = this.#context;
-    return loggedIdleTime(subscribers?.idleTimes, ops, db, argv[2]) ??
-      (this.idleTimePlaceholder ??= idleTimePlaceholder(this.#code));
+    const idleTime = loggedIdleTime(subscribers?.idleTimes, ops, db, argv[2]);
+    if (idleTime !== undefined) return idleTime;
+    if (this.version >= SINCE.noInventedNumbers) return IDLE_TIME_UNKNOWN;
+    this.hasLegacyIdleTime = true;
+    return legacyIdleTime(this.#code);
   }
 }
 

@@ -28,7 +28,7 @@ import { errQuoting, helpReply, oneLine } from "../help.ts";
 import { NUMKEYS_TOO_LARGE, optionName, parseOffset } from "../parse.ts";
 import { describeLimit } from "../tenants/limits.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
-import { adviceAfter, IDLE_TIME_ADVICE } from "./idle_time.ts";
+import { legacyIdleTimeAdvice } from "./legacy.ts";
 import { chargeRun, compile, compileMeterOf } from "./metering.ts";
 import {
   atVersion,
@@ -75,7 +75,7 @@ export function surroundingsOf(context: DataContext): ScriptSurroundings {
 function replyOf(
   outcome: ScriptOutcome,
   name: Bytes,
-  { observedErrors: calledErrors, unitsMax, version, idleTimePlaceholder }: ScriptCalls,
+  { observedErrors: calledErrors, unitsMax, version, hasLegacyIdleTime }: ScriptCalls,
   tenant: Tenant,
 ): Reply {
   const { kind, bytes } = outcome;
@@ -95,7 +95,7 @@ function replyOf(
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
   const reason = message === "" && version >= SINCE.redis88Scripts ? "ERR unknown error" : message;
-  const advice = idleTimePlaceholder === undefined ? "" : adviceAfter(reason);
+  const advice = hasLegacyIdleTime ? legacyIdleTimeAdvice(reason) : "";
   const text = oneLine(reason + where + advice);
   return calledErrors?.has(message) ? new CalledErrorReply(text) : new ErrorReply(text);
 }
@@ -213,9 +213,6 @@ export function runLua(
   context.db = db;
   calls.recordEnd(outcome.bytes.length);
   chargeRun(context, outcome);
-  if (calls.idleTimePlaceholder !== undefined && context.callObserver !== undefined) {
-    surroundings.warnOnce(`script ${name.slice(0, 100)}: ${IDLE_TIME_ADVICE}`);
-  }
   return replyOf(outcome, name, calls, context.tenant);
 }
 

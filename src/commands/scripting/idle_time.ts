@@ -1,18 +1,16 @@
 // OBJECT IDLETIME in a script that runs in the log. Each node knows only its own reads of a key, so
 // the client's node logs its idle times of the script's declared keys together with the script.
-//
-// For any other key, no true answer is the same on all nodes. An error would stop the scripts that
-// only record the value, and a number would let a cleanup script delete nothing and report success.
-// The script gets a placeholder instead, which it can record but cannot compare.
+// For any other key, no true answer is the same on all nodes, so the command fails.
 
 import type { Bytes } from "../../base/bytes.ts";
-import type { Reply } from "../../resp/reply.ts";
+import { err, type ErrorReply } from "../../resp/reply.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { LoggedIdleTimes } from "../pubsub/logged_counts.ts";
 
-export const IDLE_TIME_ADVICE: string =
+export const IDLE_TIME_UNKNOWN: ErrorReply = err(
   "OBJECT IDLETIME is unknown in a script that may write, unless the key is in KEYS: declare the " +
-  "key, or select the keys with EVAL_RO or FCALL_RO and change them in a second call";
+    "key, or select the keys with EVAL_RO or FCALL_RO and change them in a second call",
+);
 
 /** Returns this node's idle times of the keys. */
 export function idleTimesOf(
@@ -38,22 +36,4 @@ export function loggedIdleTime(
   const [version, idleS] = logged.keys[key];
   // The key may have been written after the script was sent.
   return ops.findWithoutUse(db, key)?.version === version ? idleS : 0;
-}
-
-/** Lua's errors for a placeholder that is used as a number. */
-const NOT_A_NUMBER = /attempt to (compare|perform arithmetic)|number expected/;
-
-/**
- * Returns the most number-like value that this Lua code cannot compare with a number. Lua converts
- * the string "-1" for arithmetic and for `%d`, but not for a comparison, unless `tonumber` is
- * called. Changing the result requires a new state machine version.
- */
-export function idleTimePlaceholder(code: Bytes): Reply {
-  if (!/[<>]/.test(code)) return -1;
-  return code.includes("tonumber") ? "unknown" : "-1";
-}
-
-/** What to append to the error of a script that has received a placeholder. */
-export function adviceAfter(luaError: Bytes): Bytes {
-  return NOT_A_NUMBER.test(luaError) ? ` ${IDLE_TIME_ADVICE}.` : "";
 }

@@ -1,11 +1,12 @@
-/** What scripts could call before version 6 of the state machine, where that differs. */
+/** What scripts could call in earlier versions of the state machine, where that differs. */
 
 import type { Bytes } from "../../base/bytes.ts";
-import type { ErrorReply } from "../../resp/reply.ts";
+import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { Command, DataCommand } from "../command.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { CommandTable } from "./calls.ts";
+import { IDLE_TIME_UNKNOWN } from "./idle_time.ts";
 
 /** The commands that scripts may call only from some version on, with that version. */
 const CALLABLE_SINCE: readonly (readonly [version: number, names: readonly string[]])[] = [
@@ -42,4 +43,19 @@ export function legacyBlockRefusal(
 ): ErrorReply | undefined {
   if (waiting?.type !== "stream" || !waiting.mayWait(argv)) return undefined;
   return errQuoting(`${quoted(argv[0])} command is not allowed with BLOCK option from scripts`);
+}
+
+/**
+ * What OBJECT IDLETIME returned at version 13 for a key whose idle time was not logged. A script
+ * may have stored the value, so a replay must return the same one.
+ */
+export function legacyIdleTime(code: Bytes): Reply {
+  if (!/[<>]/.test(code)) return -1;
+  return code.includes("tonumber") ? "unknown" : "-1";
+}
+
+/** What version 13 appended to the error of a script that had received `legacyIdleTime`. */
+export function legacyIdleTimeAdvice(luaError: Bytes): Bytes {
+  const isNoNumber = /attempt to (compare|perform arithmetic)|number expected/.test(luaError);
+  return isNoNumber ? ` ${IDLE_TIME_UNKNOWN.text.slice("ERR ".length)}.` : "";
 }

@@ -58,9 +58,6 @@ export interface ScriptOutlets {
   readonly calls?: CallOutlet;
 }
 
-const LOG_WARNING = 3;
-const WARNINGS_MAX = 100;
-
 const NO_OUTLETS: ScriptOutlets = { publish: () => {}, log: () => {} };
 
 /** The Lua engine. The process shares one, as a run leaves no state in it. */
@@ -83,19 +80,11 @@ export class ScriptSurroundings {
    */
   readonly #localScripts = new Map<Bytes, Bytes>();
   #localScriptBytes = 0;
-  readonly #warnings = new Set<Bytes>();
 
   constructor(table: ScriptsTable, libraryTable: RowsTable) {
     this.table = table;
     this.#libraryTable = libraryTable;
     libraryTable.onLoaded = () => this.#libraries.clear();
-  }
-
-  /** Logs a warning about a script once per node, up to WARNINGS_MAX different warnings. */
-  warnOnce(text: Bytes): void {
-    if (this.#warnings.has(text) || this.#warnings.size >= WARNINGS_MAX) return;
-    this.#warnings.add(text);
-    this.outlets.log(LOG_WARNING, text);
   }
 
   librariesOf(tenant: TenantId): Libraries {

@@ -128,10 +128,37 @@ test("events, messages and tracking go to the clients of every node", async () =
   await c.command("CLIENT", "TRACKING", "ON");
   await c.command("GET", "noted");
   const script = "redis.call('set','noted',1) return redis.call('publish','news','hello')";
-  expect(await a.command("EVAL", script, "0")).toBe(0);
+  expect(await a.command("EVAL", script, "0")).toBe(1);
   await until(() => /hello/.test(b.unread) && /pmessage[^]*set/.test(b.unread), "both messages");
   await until(() => /invalidate[^]*noted/.test(c.unread), "the invalidation");
   for (const each of [a, b, c]) each.close();
+}, LONG);
+
+test("PUBLISH in a script counts the receivers on all nodes, or fails", async () => {
+  const [a, b, c] = await connect();
+  await b.command("SUBSCRIBE", "room:1");
+  await c.command("PSUBSCRIBE", "room:*");
+  const run = (script: string, ...args: string[]) => a.command("EVAL", script, "0", ...args);
+  const spelled = "return redis.call('PUBLISH', 'room:' .. ARGV[1], 'm')";
+  const computed =
+    "local call, room = redis.call, 'room:' .. ARGV[1] return call('publish', room, 'm')";
+  const counts = async () => [
+    await run(spelled, "1"),
+    await run(spelled, "2"),
+    await run("return redis.call(unpack(ARGV))", "SPUBLISH", "room:1", "m"),
+    await run(
+      "local room = 'room:' .. ARGV[1] redis.call('publish', room, 'm') return 'sent'",
+      "3",
+    ),
+    await run(computed, "4"),
+  ];
+  expect(await counts()).toEqual([2, 1, 0, "sent", 1]);
+  // Too many names for an entry.
+  const others = await connect();
+  await others[0].command("SUBSCRIBE", "x".repeat(9000));
+  expect(await counts()).toEqual([2, 1, 0, "sent", expect.any(RespError)]);
+  expect(await run(computed, "4")).toBe(1);
+  for (const each of [a, b, c, ...others]) each.close();
 }, LONG);
 
 test("a script that is known at one node is known at all, and after a kill -9", async () => {

@@ -1,12 +1,18 @@
+import { pushAll } from "../../../base/arrays.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import type { DataCommand } from "../../../commands/command.ts";
-import type { CountedSpace, LoggedCounts } from "../../../commands/pubsub/logged_counts.ts";
+import type {
+  CountedSpace,
+  LoggedCounts,
+  LoggedReceivers,
+} from "../../../commands/pubsub/logged_counts.ts";
 import { idleTimesOf } from "../../../commands/scripting/idle_time.ts";
 import type { ScriptSurroundings } from "../../../commands/scripting/surroundings.ts";
 import type { TenantId } from "../../../storage/databases.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
 import { withCounts, withoutWrappers } from "../../entries/run_as.ts";
 import type { Channels } from "./channels.ts";
+import { channelNames, isPublishName, type PublishCalls, publishCallsIn } from "./publish_calls.ts";
 import type { Session } from "../../clients/session.ts";
 
 /** The most bytes of channel names that are logged with a script, from each source of names. */
@@ -16,25 +22,42 @@ const NAME_BYTES = 8;
 /** The limit for the cache `#calls`. At the limit, the cache is emptied. */
 const SCRIPTS_MAX = 4096;
 
-/** Which of the commands whose answers differ between nodes a script may call. */
-type Calls = Readonly<Record<"pubsub" | "idleTime", boolean>>;
+/** The analysis of a script that is sent as text is cached up to this size of the text. */
+const CACHED_TEXT_BYTES_MAX = 4096;
 
-function callsIn(text: Bytes): Calls {
-  return { pubsub: /["']pubsub["']/i.test(text), idleTime: /["']idletime["']/i.test(text) };
+/** Which of the commands whose answers differ between nodes a script may call. */
+interface Calls {
+  readonly pubsub: boolean;
+  readonly idleTime: boolean;
+  /** Whether the text has the word PUBLISH. */
+  readonly publish: boolean;
+  /** Set when it is first needed. */
+  publishCalls?: PublishCalls;
 }
 
+function callsIn(text: Bytes): Calls {
+  return {
+    pubsub: /["']pubsub["']/i.test(text),
+    idleTime: /["']idletime["']/i.test(text),
+    publish: /publish/i.test(text),
+  };
+}
+
+/** The counts of a script that does not need the lists. */
+const NO_LISTS = { isComplete: false, channel: [], shard: [] } as const;
+
 /**
- * Adds subscriber counts to the Raft log entry of each script that may call PUBSUB, so that the
- * script gets the same result on all nodes. If there are few channels, all counts are logged.
- * Otherwise only the counts of channels that the request names, or that scripts have recently
- * queried, are logged. A script that may call OBJECT IDLETIME also gets the idle times of its
- * declared keys.
+ * Adds subscriber counts to the Raft log entry of each script that may call PUBSUB or use the
+ * result of PUBLISH, so that the script gets the same result on all nodes. If there are few
+ * channels, all counts are logged. Otherwise only the counts of channels that the request names, or
+ * that scripts have recently queried, are logged. A script that may call OBJECT IDLETIME also gets
+ * the idle times of its declared keys.
  */
 export class ScriptCounts {
   readonly #channels: Channels;
   readonly #scripting: ScriptSurroundings;
   readonly #ops: RedisOperations;
-  /** By the SHA-1 of a script, or the id of its library. */
+  /** By the SHA-1 of a script, the id of its library, or a short text after a space. */
   readonly #callsByScript = new Map<Bytes, Calls>();
   /** The channels that scripts have queried, most recent last. */
   readonly #queriedChannels = new Map<TenantId, { readonly names: Set<Bytes>; bytes: number }>();
@@ -56,12 +79,28 @@ export class ScriptCounts {
     const argv = command.name === "idempotent" ? unwrapped.slice(3) : unwrapped;
     if (argv.length < 3) return undefined;
     const keysEnd = 3 + Number(argv[2]);
-    const { pubsub, idleTime } = this.#callsOf(tenant, argv);
+    const calls = this.#callsOf(tenant, argv);
     // A script may take the name of the command to call from ARGV[1], so check that too.
     const isPubSubInArgv = argv[keysEnd]?.length === 6 && argv[keysEnd].toLowerCase() === "pubsub";
-    if (!pubsub && !idleTime && !isPubSubInArgv) return undefined;
-    const idleTimes = idleTime ? idleTimesOf(this.#ops, db, argv.slice(3, keysEnd)) : undefined;
-    const counts: LoggedCounts = { ...this.#count(tenant, argv.slice(3)), idleTimes };
+    const publishCalls = this.#usedPublishCalls(tenant, argv, calls);
+    // An unknown script may be loaded by an earlier command of the pipeline.
+    const { pubsub = true, idleTime = true } = calls ?? {};
+    if (!pubsub && !idleTime && !isPubSubInArgv && publishCalls === undefined) return undefined;
+    const [KEYS, ARGV] = [argv.slice(3, keysEnd), argv.slice(keysEnd)];
+    const idleTimes = idleTime ? idleTimesOf(this.#ops, db, KEYS) : undefined;
+    const mayUseOthers = publishCalls?.hasComputedChannel || publishCalls?.hasComputedCommand;
+    const lists = pubsub || isPubSubInArgv || mayUseOthers
+      ? this.#count(tenant, argv.slice(3))
+      : { ...NO_LISTS, patterns: this.#channels.of(tenant).nameCount("pattern") };
+    let receivers: LoggedReceivers | undefined;
+    if (publishCalls !== undefined || calls === undefined) {
+      const names = publishCalls === undefined ? [] : channelNames(publishCalls, { KEYS, ARGV });
+      if (mayUseOthers || calls === undefined) {
+        pushAll(names, this.#likelyNames(tenant, argv.slice(3)));
+      }
+      receivers = { ...this.#countReceivers(tenant, names, lists), mayUseOthers: !!mayUseOthers };
+    }
+    const counts: LoggedCounts = { ...lists, idleTimes, receivers };
     return withCounts(JSON.stringify(counts), command, request);
   }
 
@@ -78,21 +117,76 @@ export class ScriptCounts {
     }
   }
 
-  #callsOf(tenant: TenantId, argv: readonly Bytes[]): Calls {
+  /** Undefined if this node does not know the script. */
+  #callsOf(tenant: TenantId, argv: readonly Bytes[]): Calls | undefined {
     const name = argv[0].toLowerCase();
     const script = argv[1];
-    if (name === "eval") return callsIn(script);
+    if (name === "eval") {
+      const calls = callsIn(script);
+      if (!calls.publish || script.length > CACHED_TEXT_BYTES_MAX) return calls;
+      return this.#callsByScript.get(` ${script}`) ?? this.#cache(` ${script}`, calls);
+    }
     const library = name === "fcall"
       ? this.#scripting.librariesOf(tenant).find(script)?.[0]
       : undefined;
     const id = library?.source.id ?? script;
-    const known = this.#callsByScript.get(id);
+    const known = id.startsWith(" ") ? undefined : this.#callsByScript.get(id);
     if (known !== undefined) return known;
-    const text = library?.code ?? this.#scripting.table.find(tenant, script.toLowerCase());
-    // The script is unknown, but an earlier command of the pipeline may load it.
-    if (text === undefined) return { pubsub: true, idleTime: true };
+    const text = this.#textOf(tenant, argv);
+    return text === undefined ? undefined : this.#cache(id, callsIn(text));
+  }
+
+  #cache(id: Bytes, calls: Calls): Calls {
     if (this.#callsByScript.size === SCRIPTS_MAX) this.#callsByScript.clear();
-    return this.#callsByScript.set(id, callsIn(text)).get(id)!;
+    this.#callsByScript.set(id, calls);
+    return calls;
+  }
+
+  #textOf(tenant: TenantId, [command, script]: readonly Bytes[]): Bytes | undefined {
+    const name = command.toLowerCase();
+    if (name === "eval") return script;
+    if (name === "fcall") return this.#scripting.librariesOf(tenant).find(script)?.[0].code;
+    return this.#scripting.table.find(tenant, script.toLowerCase());
+  }
+
+  /** The script's calls of PUBLISH; undefined unless it may use the result of one. */
+  #usedPublishCalls(
+    tenant: TenantId,
+    argv: readonly Bytes[],
+    calls: Calls | undefined,
+  ): PublishCalls | undefined {
+    // A script may take the name of the command from any argument, as those of Redisson do.
+    if (calls === undefined || !(calls.publish || argv.some(isPublishName))) return undefined;
+    const text = calls.publishCalls === undefined ? this.#textOf(tenant, argv) : undefined;
+    if (text !== undefined) calls.publishCalls = publishCallsIn(text);
+    const { channels = [], hasComputedChannel, hasComputedCommand } = calls.publishCalls ?? {};
+    const isUsed = channels.length > 0 || hasComputedChannel || hasComputedCommand;
+    return isUsed ? calls.publishCalls : undefined;
+  }
+
+  /** The channels that a request names, and those that scripts have recently queried. */
+  #likelyNames(tenant: TenantId, args: readonly Bytes[]): Bytes[] {
+    return [...firstNames(args).names, ...this.#queriedChannels.get(tenant)?.names ?? []];
+  }
+
+  /** Lists all patterns if `lists` has all channels, and otherwise counts the receivers of `names`. */
+  #countReceivers(
+    tenant: TenantId,
+    names: readonly Bytes[],
+    lists: LoggedCounts,
+  ): Omit<LoggedReceivers, "mayUseOthers"> {
+    const hub = this.#channels.of(tenant);
+    const patterns = lists.isComplete ? firstNames(hub.eachName("pattern")) : undefined;
+    if (patterns?.isAll) {
+      const counted = [...patterns.names].map((name) =>
+        [name, hub.count("pattern", name)] as const
+      );
+      return { named: [], patterns: counted };
+    }
+    const named = [...new Set(names)].map((name) =>
+      [name, hub.receivers("channel", name), hub.receivers("shard", name)] as const
+    );
+    return { named };
   }
 
   #count(tenant: TenantId, args: readonly Bytes[]): LoggedCounts {
@@ -100,9 +194,7 @@ export class ScriptCounts {
     const channels = firstNames(hub.eachName("channel"));
     const shardChannels = firstNames(hub.eachName("shard"));
     const isComplete = channels.isAll && shardChannels.isAll;
-    const selectedNames = isComplete
-      ? []
-      : [...firstNames(args).names, ...this.#queriedChannels.get(tenant)?.names ?? []];
+    const selectedNames = isComplete ? [] : this.#likelyNames(tenant, args);
     const counts = (space: CountedSpace, names: Iterable<Bytes>) =>
       [...isComplete ? names : selectedNames].map((name) =>
         [name, hub.count(space, name)] as const
