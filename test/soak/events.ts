@@ -36,7 +36,7 @@ export interface Event {
 }
 
 const PLANNED: readonly Effect[] = ["alarm", "pause", "closed listeners"];
-const ABRUPT: readonly Effect[] = [...PLANNED, "lost messages"];
+const ABRUPT: readonly Effect[] = [...PLANNED, "closed subscribers"];
 const CRASH = { victim: "voter", effects: ABRUPT, alarm: /member_down/ } as const;
 /** A slow node may be silent for so long that the proxies leave it as in a crash. */
 const SLOW = { victim: "voter", effects: ABRUPT } as const;
@@ -44,8 +44,8 @@ const STALLED_DISK = { ...SLOW, slowsDisk: true, takeoverMs: 5000 } as const;
 
 export const EVENTS = {
   "stop": { ...CRASH, effects: PLANNED, begin: (_, node) => node.stop() },
-  "kill": { ...CRASH, begin: (_, node) => node.kill() },
-  "freeze": { ...CRASH, begin: (_, node) => node.freeze() },
+  "kill": { ...CRASH, effects: PLANNED, begin: (_, node) => node.kill() },
+  "freeze": { ...CRASH, effects: PLANNED, begin: (_, node) => node.freeze() },
   "cut": { ...CRASH, begin: (run, node) => cut(run, node, "both") },
   "cut-incoming": { ...CRASH, begin: (run, node) => cut(run, node, "incoming") },
   "cut-outgoing": { ...CRASH, begin: (run, node) => cut(run, node, "outgoing") },
@@ -70,12 +70,12 @@ export const EVENTS = {
   "new-replica": { effects: ["alarm", "errors at replica"], begin: startEmptyReplica },
   "freeze-proxy": {
     victim: "proxy",
-    effects: ["lost messages", "closed listeners"],
+    effects: ["closed subscribers", "closed listeners"],
     begin: (_, proxy) => proxy.freeze(),
   },
   "cut-proxy": {
     victim: "proxy",
-    effects: ["lost messages", "closed listeners"],
+    effects: ["closed subscribers", "closed listeners"],
     begin: (run, proxy) => cut(run, proxy, "both"),
   },
   "vanish": { effects: [], begin: vanish },

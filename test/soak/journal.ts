@@ -16,7 +16,7 @@ export type Effect =
   | "election"
   | "alarm"
   | "pause"
-  | "lost messages"
+  | "closed subscribers"
   | "closed listeners"
   | `errors at ${string}`;
 

@@ -1,99 +1,193 @@
-import { Client } from "../client.ts";
+import { callByHttp, Client } from "../client.ts";
+import { PROXY_HTTP_PORT } from "../cluster.ts";
 import type { Dice } from "../dice.ts";
 import { inSeconds } from "../journal.ts";
 import type { Machine } from "../machine.ts";
 import { lastingProblem, type Run } from "../run.ts";
 import type { Load } from "./load.ts";
 
-/** A message that has not arrived so long after its confirmation is missing. */
+/** A message that has not arrived so long after the last answer is missing. */
 const DELIVERY_MS = 20_000;
-/** A crash may lose the messages that were still on their way. */
-const IN_TRANSIT_MS = 3000;
 const DELIVERIES_PER_SECOND = 600;
 const ROOMS = 100;
 const NEXT_NUMBER = "redis.call('PUBLISH', KEYS[1], redis.call('INCR', KEYS[1]))";
 
-interface Message {
-  readonly sentMs: number;
-  readonly confirmedMs: number;
-  /** The subscribers that were connected before it was sent, still are, and lack it. */
-  readonly lacking: Set<Client>;
+/** A client that publishes `NAME:1`, `NAME:2`, … and sends each after the previous one's reply. */
+interface Publisher {
+  readonly name: string;
+  sent: number;
+  /** The numbers whose PUBLISH got no reply or an error, and so may be missing or late. */
+  readonly unanswered: Set<number>;
 }
 
-/** Subscribers behind the proxies. Each gets each message, perhaps twice, or is closed. */
+/** Checks the messages of one connection, from the confirmation of its subscription on. */
+class Subscription {
+  readonly #run: Run;
+  readonly #name: string;
+  /** For each publisher: the last number that has arrived or was sent before, and its arrival. */
+  readonly #last: Map<string, { readonly publisher: Publisher; number: number; atMs: number }>;
+  checked = 0;
+
+  constructor(run: Run, name: string, publishers: readonly Publisher[]) {
+    this.#run = run;
+    this.#name = name;
+    this.#last = new Map(
+      publishers.map((each) => [each.name, { publisher: each, number: each.sent, atMs: 0 }]),
+    );
+  }
+
+  onMessage(payload: string): void {
+    const [name, text] = payload.split(":");
+    const [last, number] = [this.#last.get(name)!, Number(text)];
+    const isEarly = number <= last.number && last.atMs === 0;
+    if (isEarly || last.publisher.unanswered.has(number)) return;
+    if (number !== nextAnswered(last.publisher, last.number)) {
+      this.#run.journal.fail("messages", `${this.#name} got ${payload} after ${last.number}`);
+    }
+    last.number = number;
+    last.atMs = performance.now();
+    this.checked++;
+  }
+
+  /** Whether each publisher has been heard since a time. */
+  hasHeardAll(sinceMs: number): boolean {
+    return [...this.#last.values()].every(({ atMs }) => atMs >= sinceMs);
+  }
+
+  get isComplete(): boolean {
+    return [...this.#last.values()].every(({ publisher, number }) =>
+      nextAnswered(publisher, number) > publisher.sent
+    );
+  }
+
+  /** A kill, a freeze or a planned stop of one node must close no subscriber. */
+  onClosed(): void {
+    const [{ journal }, nowMs] = [this.#run, performance.now()];
+    if (journal.permits("closed subscribers", nowMs)) return;
+    journal.failUnlessStalled("messages", `${this.#name} was closed`, nowMs - DELIVERY_MS);
+  }
+}
+
+function nextAnswered({ unanswered }: Publisher, after: number): number {
+  let number = after + 1;
+  while (unanswered.has(number)) number++;
+  return number;
+}
+
+/**
+ * Publishers and subscribers behind the proxies, over RESP and HTTP. Each open subscriber gets each
+ * answered message once, and in its publisher's order.
+ */
 export function startSubscribers(run: Run, dice: Dice): Load {
   const { cluster, journal } = run;
   const count = dice.pick([20, 100, 600]);
-  /** For each, when the latest message that it has got through each proxy was sent. */
-  const connected = new Map<Client, number[]>();
-  const messages = new Map<string, Message>();
-  let [published, checked] = [0, 0];
+  const publishers: Publisher[] = [];
+  const open = new Set<Subscription>();
+  const all: Subscription[] = [];
   journal.note(`  ${count} subscribers`);
 
+  const pauseMs = Math.max(100, 2000 * cluster.proxies.length * count / DELIVERIES_PER_SECOND);
+  const addPublisher = (name: string, publish: (payload: string) => Promise<unknown>): void => {
+    const publisher: Publisher = { name, sent: 0, unanswered: new Set() };
+    publishers.push(publisher);
+    run.repeat(pauseMs, async () => {
+      const number = ++publisher.sent;
+      if (await publish(`${name}:${number}`) === undefined) publisher.unanswered.add(number);
+    });
+  };
+  const begin = (name: string): Subscription => {
+    const subscription = new Subscription(run, name, publishers);
+    open.add(subscription);
+    all.push(subscription);
+    return subscription;
+  };
+  const end = (subscription: Subscription | undefined): void => {
+    if (subscription !== undefined && open.delete(subscription)) subscription.onClosed();
+  };
+
+  for (const proxy of cluster.proxies) {
+    const client = new Client(run, proxy);
+    addPublisher(`resp-${proxy.name}`, (payload) => client.call("PUBLISH", "news", payload));
+    addPublisher(`http-${proxy.name}`, (text) => callByHttp(run, proxy, `publish/news/${text}`));
+    keepStreaming(run, proxy, () => begin(`the event stream of ${proxy.name}`), end);
+  }
   for (let i = 0; i < count; i++) {
-    const client: Client = new Client(run, cluster.proxies[i % 2], {
-      onMessage: (reply) => {
-        const [number, sentMs, via] = (reply as string[])[2].split(" ");
-        if (messages.get(number)?.lacking.delete(client)) checked++;
-        connected.get(client)?.splice(Number(via), 1, Number(sentMs));
-      },
+    const proxy = cluster.proxies[i % cluster.proxies.length];
+    let subscription: Subscription | undefined;
+    const client = new Client(run, proxy, {
+      onMessage: (reply) => subscription?.onMessage((reply as string[])[2]),
       onClose: () => {
-        connected.delete(client);
-        for (const { lacking } of messages.values()) lacking.delete(client);
+        end(subscription);
+        subscription = undefined;
       },
     });
     run.repeat(1000, async () => {
-      if (connected.has(client) || !await client.call("SUBSCRIBE", "news")) return;
-      connected.set(client, cluster.proxies.map(() => 0));
+      if (subscription !== undefined || !await client.call("SUBSCRIBE", "news")) return;
+      subscription = begin(`a subscriber at ${proxy.name}`);
     });
   }
   run.unserved.push((sinceMs) => {
-    const { length } = [...connected.values()].filter((each) => Math.min(...each) < sinceMs);
-    return length === 0 ? undefined : `${length} open subscribers lack the messages of a proxy`;
+    const { length } = [...open].filter((each) => !each.hasHeardAll(sinceMs));
+    return length === 0 ? undefined : `${length} open subscribers lack the messages of a publisher`;
   });
-
-  const judge = (): void => {
-    for (const [text, { sentMs, confirmedMs, lacking }] of messages) {
-      if (
-        lacking.size > 0 && !journal.permits("lost messages", sentMs, confirmedMs + IN_TRANSIT_MS)
-      ) {
-        if (performance.now() < confirmedMs + DELIVERY_MS) continue;
-        const age = inSeconds(performance.now() - sentMs);
-        const problem = `${lacking.size} open subscribers lack a message of ${age} ago`;
-        journal.failUnlessStalled(
-          "messages",
-          problem,
-          sentMs - IN_TRANSIT_MS,
-          confirmedMs + IN_TRANSIT_MS,
-        );
-      }
-      messages.delete(text);
-    }
-  };
   followNumbers(run);
-  const publishers = cluster.proxies.map((proxy) => new Client(run, proxy));
-  run.repeat(Math.max(100, 1000 * count / DELIVERIES_PER_SECOND), async () => {
-    const text = `${++published}`;
-    const sentMs = performance.now();
-    const message = { sentMs, confirmedMs: 0, lacking: new Set(connected.keys()) };
-    messages.set(text, message);
-    const via = published % publishers.length;
-    if (await publishers[via].call("PUBLISH", "news", `${text} ${sentMs} ${via}`) === undefined) {
-      messages.delete(text);
-    }
-    message.confirmedMs = performance.now();
-    judge();
-  });
   return {
     bursts: [{ name: `a client subscribes to ${ROOMS} channels`, run: (at) => joinRooms(run, at) }],
     async finish() {
-      await lastingProblem(Infinity, () => {
-        judge();
-        return messages.size > 0 ? "messages are on their way" : undefined;
+      const startMs = performance.now();
+      const problem = await lastingProblem(DELIVERY_MS, () => {
+        const { length } = [...open].filter(({ isComplete }) => !isComplete);
+        return length === 0 ? undefined : `${length} open subscribers lack the last messages`;
       });
-      return checked;
+      if (problem !== undefined) journal.failUnlessStalled("messages", problem, startMs);
+      open.clear();
+      return all.reduce((sum, { checked }) => sum + checked, 0);
     },
   };
+}
+
+/** Subscribes over HTTP, and again after each end. A stream may end only with an error message. */
+function keepStreaming(
+  run: Run,
+  proxy: Machine,
+  begin: () => Subscription,
+  end: (subscription: Subscription | undefined) => void,
+): void {
+  const url = `http://${proxy.host.address}:${PROXY_HTTP_PORT}/subscribe/news`;
+  const headers = { authorization: `Bearer ${run.cluster.password}`, accept: "text/event-stream" };
+  let isOpen = false;
+  const listen = async (): Promise<void> => {
+    const abort = new AbortController();
+    const connection = { close: () => abort.abort() };
+    run.connections.add(connection);
+    let subscription: Subscription | undefined;
+    let [text, hasError] = ["", false];
+    try {
+      const { body } = await fetch(url, { headers, signal: abort.signal });
+      for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
+        const lines = (text + chunk).split("\n");
+        text = lines.pop()!;
+        for (const [kind, , payload] of lines.map((line) => line.split(","))) {
+          if (kind === "data: subscribe") subscription = begin();
+          else if (kind === "data: message") subscription!.onMessage(payload);
+          else hasError ||= kind === "data: error";
+        }
+      }
+    } catch {
+      // A stream that was cut has no error message.
+    }
+    run.connections.delete(connection);
+    isOpen = false;
+    if (abort.signal.aborted) return;
+    if (subscription !== undefined && !hasError) {
+      run.journal.fail("messages", `an event stream of ${proxy.name} ended without an error`);
+    }
+    end(subscription);
+  };
+  run.repeat(1000, () => {
+    if (!isOpen) void listen();
+    isOpen = true;
+  });
 }
 
 /** A script publishes 1, 2, 3, … An open subscriber gets each once, whatever happens to its node. */
@@ -101,16 +195,15 @@ function followNumbers(run: Run): void {
   const { cluster, journal } = run;
   for (const proxy of cluster.proxies) {
     let isSubscribed = false;
-    let last: { readonly number: number; readonly atMs: number } | undefined;
+    let last: number | undefined;
     const client = new Client(run, proxy, {
       onMessage: (reply) => {
         const number = Number((reply as string[])[2]);
-        if (last !== undefined && number !== last.number + 1) {
-          const text = `a subscriber at ${proxy.name} got message ${number} after ${last.number}`;
-          if (number <= last.number) journal.fail("messages", text);
-          else journal.failUnlessStalled("messages", text, last.atMs);
+        if (last !== undefined && number !== last + 1) {
+          const text = `a subscriber at ${proxy.name} got message ${number} after ${last}`;
+          journal.fail("messages", text);
         }
-        last = { number, atMs: performance.now() };
+        last = number;
       },
       onClose: () => [isSubscribed, last] = [false, undefined],
     });
