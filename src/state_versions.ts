@@ -305,6 +305,8 @@ export const SINCE = {
   noInventedNumbers: 14,
   /** A proxy keeps the watched keys of its clients, and any node can restore them. */
   movedWatches: 14,
+  /** CLIENT MAINT_NOTIFICATIONS, which ACL rules may name. */
+  failoverNotices: 14,
   /** Announced pops are released before their node is dropped. Releases may name ranges. */
   deliveryNotices: 14,
 } as const;

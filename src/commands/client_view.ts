@@ -90,6 +90,8 @@ export interface ClientView {
   user: Bytes;
   noEvict: boolean;
   noTouch: boolean;
+  /** Whether CLIENT MAINT_NOTIFICATIONS is on. */
+  wantsNotices: boolean;
   /** Whether the client sent READONLY. */
   isReadOnly: boolean;
   /** Whether the client sent CLIENT CAPA REDIRECT. */

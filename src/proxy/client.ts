@@ -1,6 +1,8 @@
 import type { Buffer } from "node:buffer";
+import { toBuffer } from "../base/bytes.ts";
 import type { Clock } from "../base/clock.ts";
 import { writeCopy } from "../listeners/socket_writes.ts";
+import { FailoverNotices } from "../resp/failover_notices.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 import { detached } from "./stream_buffer.ts";
 
@@ -21,6 +23,8 @@ export class Client {
   lostBytes = 0;
   #queue: Buffer[] | undefined;
   #queuedBytes = 0;
+  /** Undefined until a client that wants notices has had to wait. */
+  #notices: FailoverNotices | undefined;
 
   constructor(socket: StreamSocket) {
     this.socket = socket;
@@ -38,6 +42,19 @@ export class Client {
   }
 
   write(bytes: Buffer): void {
+    const ending = this.#notices?.end();
+    if (ending) this.#write(toBuffer(ending));
+    this.#write(bytes);
+  }
+
+  /** Begins, renews or ends the notice of a failover. Call it only between two replies. */
+  updateNotice(nowMs: number, waitedMs: number): void {
+    if (waitedMs > 0) this.#notices ??= new FailoverNotices();
+    const text = this.#notices?.update(nowMs, waitedMs);
+    if (text) this.#write(toBuffer(text));
+  }
+
+  #write(bytes: Buffer): void {
     if (this.isClosed) {
       this.lostBytes += bytes.length;
       return;

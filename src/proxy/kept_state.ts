@@ -16,6 +16,8 @@ export class ConnectionState {
   blocked: StateChange["blocked"];
   /** The output that ends the client's event stream. */
   streamEnd: Bytes = "";
+  /** Set if the client wants notices of failovers. */
+  notices: StateChange["notices"];
   /** The encoded requests to replay before the subscriptions. */
   #before: Bytes = "";
   /** The encoded requests to replay after the subscriptions. */
@@ -38,6 +40,7 @@ export class ConnectionState {
     this.id = change.id ?? this.id;
     this.blocked = change.blocked ?? this.blocked;
     this.streamEnd = change.streamEnd ?? this.streamEnd;
+    if (change.before !== undefined) this.notices = change.notices;
     this.#before = change.before ?? this.#before;
     this.#after = change.after ?? this.#after;
     if (change.isComplete) this.#subscriptions = undefined;

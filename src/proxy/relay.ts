@@ -91,6 +91,8 @@ const STALE_READS_MS = 2000;
 const UNTRACKED_MS = 2000;
 /** How much of an HTTP request is searched for its headers. */
 const HEAD_BYTES_MAX = 16 * 1024;
+/** A client with a fixed timeout gets its error this much earlier, to allow for the network. */
+const BEFORE_TIMEOUT_MS = 500;
 const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
 export type ClientInfo = Pick<Hello, "protocol" | "client" | "port">;
@@ -263,6 +265,7 @@ export class Relay implements LinkEvents, MemoryHolder {
       ? this.#stalledMs + intervalMs
       : 0;
     if (isServed) this.#timedOutInput = undefined;
+    if (this.#state.notices !== undefined) this.#preventTimeout(nowMs);
     if (this.#stalledMs > 0 && !isServed) {
       nodes.isNeeded = true;
       let isDue = this.#stalledMs >= requestTimeoutMs || nodes.needsOperator;
@@ -287,6 +290,27 @@ export class Relay implements LinkEvents, MemoryHolder {
     if (link.connection.logTimeMs - link.logTimeMs >= PING_MS) {
       link.send(TO_NODE.ping, this.#confirmed);
     }
+  }
+
+  /**
+   * Keeps a client that wants notices from timing out, because it would send its request again as a
+   * new one (protocol.md, N1 to N3).
+   */
+  #preventTimeout(nowMs: number): void {
+    const link = this.#link;
+    if (this.#phase !== "open" || link?.hasPartialReply || this.#client.isBehind) return;
+    const isIncomplete = (this.#flags & (FLAG.waits | FLAG.blocked)) === FLAG.waits &&
+      link?.sent === this.#input.end && link.isMarkCurrent;
+    if (this.isIdle || isIncomplete || this.#flags & (FLAG.silent | FLAG.subscribed)) {
+      return this.#client.updateNotice(nowMs, /* waitedMs */ 0);
+    }
+    // A blocked command is overdue only while no node serves it.
+    if (this.#flags & FLAG.blocked) return this.#client.updateNotice(nowMs, this.#stalledMs);
+    const waitedMs = nowMs - this.#waitingSinceMs;
+    const { fixedTimeoutMs = Infinity } = this.#state.notices!;
+    const isFailing = this.#stalledMs > 0 || (link?.connection.silentMs ?? 0) >= PATIENCE_MS;
+    if (isFailing && waitedMs >= fixedTimeoutMs - BEFORE_TIMEOUT_MS) this.#refuse();
+    else this.#client.updateNotice(nowMs, waitedMs);
   }
 
   /** For how long the client has been idle, as a share of its timeout; 0 if it has no timeout. */
@@ -625,6 +649,7 @@ export class Relay implements LinkEvents, MemoryHolder {
       delivered: this.#isSubscribed ? this.#delivered : undefined,
       keepsCursors: true,
       overlaps: this.#link !== undefined || undefined,
+      wantsNotices: this.#state.notices !== undefined || undefined,
       consistency,
     };
     const payload = jsonPayload(hello);
@@ -792,12 +817,14 @@ export class Relay implements LinkEvents, MemoryHolder {
     this.#mayReconnect ||= isFirstOnly;
     this.#closeAttempts();
     counts.refusals += count;
+    const mayHaveRun = this.#sent > this.#answered;
     this.#answered += bytes;
     this.#input.take(this.#answered);
     this.#waitingSinceMs = this.#options.outside.clock.monotonicMs();
     // Client libraries retry a login or a transaction after a close, but not if an error precedes
-    // the close.
-    const isRetried = this.#clientInfo.protocol === "resp" &&
+    // the close. A client that wants notices must not retry what may have run (protocol.md, N3).
+    const mayRetry = this.#state.notices === undefined || !mayHaveRun;
+    const isRetried = this.#clientInfo.protocol === "resp" && mayRetry &&
       (next === "close" || isInTransaction) && nodes.clusterId !== "" && !nodes.needsOperator;
     if (!isUnmatchable && !isRetried) this.#client.write(toBuffer(text));
     if (mustClose || count === 0) this.closeClient();

@@ -61,6 +61,7 @@ export class FakeClient implements ClientView {
   durability: Durability = "disk";
   noEvict = false;
   noTouch = false;
+  wantsNotices = false;
   isReadOnly = false;
   acceptsRedirects = false;
   readonly traffic = new ClientTraffic();

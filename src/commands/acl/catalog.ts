@@ -58,6 +58,7 @@ export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<
 const SUBCOMMANDS_SINCE: ReadonlyMap<Bytes, number> = new Map([
   ["raft.cluster|verify", SINCE.rowChecksums],
   ["client|durability", SINCE.memoryDurability],
+  ["client|maint_notifications", SINCE.failoverNotices],
   ["raft.cluster|clear", SINCE.lostWrites],
   ["raft.cluster|resume", SINCE.secondClusters],
   ["cluster|migrateslots", SINCE.shards],

@@ -296,6 +296,7 @@ const HelloSchema = v.object({
     v.object({ host: v.pipe(v.string(), v.regex(/^[\w.:%-]{1,64}$/)), port: OffsetSchema }),
   ),
   port: v.optional(OffsetSchema),
+  wantsNotices: v.optional(v.boolean()),
   waitedMs: v.optional(v.pipe(OffsetSchema, v.minValue(0))),
   position: v.optional(OffsetSchema),
   hasGap: v.optional(v.boolean()),

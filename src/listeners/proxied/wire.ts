@@ -155,6 +155,11 @@ export interface StateChange {
   readonly id?: Bytes;
   /** Encoded requests to replay before the subscriptions. */
   readonly before?: Bytes;
+  /**
+   * Only with `before`, and only if the client wants notices of failovers. `fixedTimeoutMs`: the
+   * client's timeout, if notices do not extend it.
+   */
+  readonly notices?: { readonly fixedTimeoutMs?: number };
   /** Encoded requests to replay after the subscriptions. */
   readonly after?: Bytes;
   /** Whether `subscriptions` replaces all earlier ones. */
@@ -179,6 +184,8 @@ export interface Hello extends AttemptStart {
   readonly flags: number;
   readonly id: Bytes;
   readonly blocked?: StateChange["blocked"];
+  /** Restores CLIENT MAINT_NOTIFICATIONS, which a node of 0.9.0 would refuse as a request. */
+  readonly wantsNotices?: boolean;
   /** Only for a client on a non-loopback address. */
   readonly client?: { readonly host: string; readonly port: number };
   /** The port of a client on the proxy's machine. */

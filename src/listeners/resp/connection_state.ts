@@ -1,6 +1,7 @@
 import type { Session } from "../../server/clients/session.ts";
 import { usesRedirect } from "../../server/features/tracking/tracking.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
+import { fixedTimeoutMsOf } from "../../resp/failover_notices.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { ChannelSpace } from "../../commands/pubsub/view.ts";
@@ -79,7 +80,7 @@ export class ConnectionState {
     if (tracking?.isCaching) after.push(["CLIENT", "CACHING", tracking.optin ? "YES" : "NO"]);
     if (replyMode !== "on") after.push(["CLIENT", "REPLY", replyMode]);
     const change = {
-      before: this.settingsRequests(this.#session.dbNumber),
+      ...this.settings(this.#session.dbNumber),
       after: after.map(encodeRequest).join(""),
     };
     const isSubscriptionCommand = name.endsWith("subscribe");
@@ -111,10 +112,17 @@ export class ConnectionState {
   }
 
   /**
-   * The requests that are replayed before the subscriptions. The caller passes `dbNumber`, because
-   * the session may already have run a later SELECT.
+   * The state that is restored before the subscriptions. The caller passes `dbNumber`, because the
+   * session may already have run a later SELECT.
    */
-  settingsRequests(dbNumber: number): Bytes {
+  settings(dbNumber: number): Pick<StateChange, "before" | "notices"> {
+    const { wantsNotices, protocol, libName } = this.#session;
+    const before = this.#settingsRequests(dbNumber);
+    if (!wantsNotices || protocol !== 3) return { before };
+    return { before, notices: { fixedTimeoutMs: fixedTimeoutMsOf(libName) } };
+  }
+
+  #settingsRequests(dbNumber: number): Bytes {
     const session = this.#session;
     const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;
     const requests = [...this.#loginRequests];

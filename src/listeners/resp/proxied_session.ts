@@ -82,6 +82,7 @@ export class ProxiedSession extends RespSession {
     this.#tunnel = tunnel;
     this.#proxiedWatches = new ProxiedWatches(server);
     this.attempt = tunnel.attempt;
+    this.wantsNotices = tunnel.hello.wantsNotices === true;
     this.#tunnel.attempt.isRestoring = true;
     this.#begunEndOffset = this.#keptOffset = start;
     this.#lastAnswered = {
@@ -313,7 +314,7 @@ export class ProxiedSession extends RespSession {
       const { changes } = this.#lastAnswered;
       this.#lastAnswered = this.#begunRequests.splice(0, answeredCount)[answeredCount - 1];
       if (changes !== this.#lastAnswered.changes || this.#sentTimeline !== attempt.memoryTimeline) {
-        change ??= { before: this.#state.settingsRequests(this.#lastAnswered.dbNumber) };
+        change ??= this.#state.settings(this.#lastAnswered.dbNumber);
       }
     }
     const { end: answered, kept, flags, watches } = this.#lastAnswered;

@@ -16,6 +16,7 @@ import type { Protocol } from "../../resp/contents.ts";
 import { ProtocolError, TOO_BIG } from "../../resp/decoder.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { PROTOCOL_ERROR_PREFIX } from "../../resp/errors.ts";
+import { FailoverNotices } from "../../resp/failover_notices.ts";
 import { ErrorReply, PushReply, type Reply, Status } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes } from "../../resp/reply_slices.ts";
 import {
@@ -98,6 +99,10 @@ export class RespSession extends Session implements ClientConnection, MessageRea
    * Undefined until the first such pop.
    */
   #pops: UnconfirmedPops | undefined;
+  /** Undefined until a client that wants notices has had to wait. */
+  #notices: FailoverNotices | undefined;
+  /** When a check first found such a client waiting; undefined after any reply. */
+  #overdueSinceMs: number | undefined;
 
   constructor(
     server: Server,
@@ -252,6 +257,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     if (this.closed || this.#isAborted) return true;
+    if (this.#overdueSinceMs !== undefined) this.#endNotice();
     const isMessage = reply instanceof PushReply ||
       (this.monitor !== undefined && reply instanceof Status);
     if (isMessage && this.#queueSharedMessage(reply)) return true;
@@ -524,6 +530,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
    */
   checkProgress(nowMs: number): void {
     this.#checkSoftLimit(nowMs);
+    // A proxy notifies its clients itself.
+    if (this.wantsNotices && !this.isProxied) this.#announceWait(nowMs);
     const { answers: { unread }, budget } = this.#server;
     if (this.#input.isPaused) {
       // Memory may have become free.
@@ -540,6 +548,24 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#stallTimer.read(undefined, nowMs);
     if (isStuck) this.#endPipeline();
     else this.#closeForUnreadOutput();
+  }
+
+  /** Announces a failover if the client's commands wait for the log or for a read index. */
+  #announceWait(nowMs: number): void {
+    const isWaiting = this.pendingLog + this.pendingReads > 0 && this.outputBufferBytes === 0;
+    if (!isWaiting || this.protocol !== 3 || this.type !== "normal" || this.replyMode !== "on") {
+      return this.#endNotice();
+    }
+    this.#overdueSinceMs ??= nowMs;
+    this.#notices ??= new FailoverNotices();
+    const text = this.#notices.update(nowMs, nowMs - this.#overdueSinceMs);
+    if (text !== "") this.sendBytes(text);
+  }
+
+  #endNotice(): void {
+    this.#overdueSinceMs = undefined;
+    const text = this.#notices?.end();
+    if (text) this.sendBytes(text);
   }
 
   /** Drops the rest of a pipeline, so that its client can finish writing, and read the reason. */

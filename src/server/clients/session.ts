@@ -158,6 +158,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   libVersion: Bytes = "";
   noEvict = false;
   noTouch = false;
+  wantsNotices = false;
   isReadOnly = false;
   replyMode: "on" | "off" | "skip" = "on";
   acceptsRedirects = false;
@@ -424,6 +425,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.restriction = this.#restriction?.();
     this.noEvict = false;
     this.noTouch = false;
+    this.wantsNotices = false;
     this.isReadOnly = false;
     this.wantsDebugger = false;
     this.replyMode = "on";
