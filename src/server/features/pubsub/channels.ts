@@ -51,6 +51,8 @@ export class Channels {
   readonly #onMissed: (subscribers: number) => void;
   /** The messages sent to each member that has ever been connected. */
   readonly #sentByNode = new Map<NodeId, SentMessages>();
+  /** When each tenant's last message was forwarded. A member that connects later has missed it. */
+  readonly #forwardedAtMs = new Map<TenantId, number>();
   readonly #peers: PeerMessages;
   readonly #clock: Clock;
   readonly #connectedNodes = new Set<NodeId>();
@@ -307,13 +309,19 @@ export class Channels {
   }
 
   #reportMissed(node: NodeId): void {
-    const askToConfirm = () => this.#askToConfirm(node);
-    const sent = this.#sentByNode.get(node) ??
-      new SentMessages({ clock: this.#clock, flow: this.flow, askToConfirm });
-    this.#sentByNode.set(node, sent);
+    const sent = this.#sentByNode.get(node) ?? this.#addMember(node);
     sent.onDisconnected();
     if (sent.missed.isEmpty) return;
     this.#peers.send(node, ["missed"].concat(sent.missed.toArgs(this.#clock.monotonicMs())));
+  }
+
+  /** Begins the record of a member at its first connection. It has missed all earlier messages. */
+  #addMember(node: NodeId): SentMessages {
+    const askToConfirm = () => this.#askToConfirm(node);
+    const sent = new SentMessages({ clock: this.#clock, flow: this.flow, askToConfirm });
+    for (const [tenant, atMs] of this.#forwardedAtMs) sent.missed.addAll(tenant, atMs);
+    this.#sentByNode.set(node, sent);
+    return sent;
   }
 
   /** Only a working connection counts: one over which the node's subscriptions have arrived. */
@@ -396,8 +404,11 @@ export class Channels {
    * other nodes.
    */
   #forward(message: Message): number {
-    if (this.#sentByNode.size === 0 || isTooLong(message)) return 0;
+    if (isTooLong(message)) return 0;
     const { tenant, space, channel, payload } = message;
+    const nowMs = this.#clock.monotonicMs();
+    this.#forwardedAtMs.set(tenant, nowMs);
+    if (this.#sentByNode.size === 0) return 0;
     const receiversAt = this.#receiversOf(message);
     let receivers = 0;
     for (const [node, sent] of this.#sentByNode) {
@@ -408,7 +419,7 @@ export class Channels {
         isConnected && receiversThere === 0 && !this.#unsyncedNodes.has(node) &&
         !this.#expectedIds.has(node)
       ) {
-        sent.skippedMs = this.#clock.monotonicMs();
+        sent.skippedMs = nowMs;
         continue;
       }
       const args = ["publish", scopedSpaceOf(tenant, space), channel, payload];
@@ -416,7 +427,7 @@ export class Channels {
       if (isConnected && this.#peers.send(node, args)) {
         receivers += receiversThere;
         sent.recordSent(tenant, space, channel, payload);
-      } else sent.missed.add(tenant, space, channel, this.#clock.monotonicMs());
+      } else sent.missed.add(tenant, space, channel, nowMs);
     }
     return receivers;
   }

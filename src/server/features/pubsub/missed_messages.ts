@@ -21,12 +21,17 @@ export class MissedMessages {
   }
 
   add(tenant: TenantId, space: "channel" | "shard", channel: Bytes, nowMs: number): void {
-    let name = `${tenant} ${space} ${channel}`;
+    const name = `${tenant} ${space} ${channel}`;
     if (!this.#lostAtMs.has(name)) {
-      if (this.#bytes + name.length > NAMES_BYTES_MAX) name = `${tenant} ${ALL_SPACES} `;
-      else this.#bytes += name.length;
+      if (this.#bytes + name.length > NAMES_BYTES_MAX) return this.addAll(tenant, nowMs);
+      this.#bytes += name.length;
     }
     this.#lostAtMs.set(name, nowMs);
+  }
+
+  /** Records that messages of any of a tenant's channels were lost until `atMs`. */
+  addAll(tenant: TenantId, atMs: number): void {
+    this.#lostAtMs.set(`${tenant} ${ALL_SPACES} `, atMs);
   }
 
   /** `tenant, space, channel, milliseconds since the loss` for each channel. */

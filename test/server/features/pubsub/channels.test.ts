@@ -61,6 +61,8 @@ function withPeer() {
     exchanged: channels.exchanged.bind(channels),
     receive: (from: number, ...words: string[]) => handlers.get(words[0])!(from, words),
     connect: () => sends(() => channels.connected({ nodeId: 2, incarnation: 1, knows: 9 })),
+    /** A node that has met a peer no longer keeps all its messages. */
+    meetOlderPeer: () => channels.connected({ nodeId: 3, incarnation: 1, knows: 13 }),
     disconnect: () => channels.disconnected(2),
     publish: () => sends(() => channels.of(0).publish("channel", "news", "1")),
     /** `skipped`: how long ago the peer last published a message that it did not forward. */
@@ -96,6 +98,15 @@ test("a new peer gets all messages until its subscriptions are known", () => {
   expect(publish()).toEqual(["publish"]);
   confirm();
   expect(publish()).toEqual([]);
+});
+
+test("a member that connects for the first time is told of the messages before", () => {
+  const { connect, publish, clock, sent, meetOlderPeer } = withPeer();
+  meetOlderPeer();
+  publish();
+  clock.advance(9);
+  connect();
+  expect(sent.filter(([name]) => name === "missed")).toEqual([["missed", "0", "all", "", "10"]]);
 });
 
 test("missed messages are reported until the peer confirms that", () => {
