@@ -27,6 +27,7 @@ const SETTLE_MS = 200;
 const QUIET_MS = 500;
 /** A move takes at most this many ticks of the leases, unless a member stays unreachable. */
 const AWAY_TICKS = 3;
+const COPIED_BYTES_MAX = 64 * 1024;
 
 export interface KeptMessagesOptions {
   readonly peers: PeerMessages;
@@ -155,6 +156,7 @@ export class KeptMessages {
   connected({ nodeId, knows }: PeerRun): void {
     if (knows < SINCE.keptMessages) {
       this.#olderNodes.add(nodeId);
+      this.#copies.disconnected(nodeId);
       if (this.#phase === "starting") this.#phase = "running";
     } else {
       this.#olderNodes.delete(nodeId);
@@ -258,8 +260,9 @@ export class KeptMessages {
 
   /** Keeps and delivers a script's message or a keyspace event. */
   deliverLogged({ tenant, space, channel, payload }: Message, place: LogPlace): void {
-    // Copy the strings, because a slice would keep its whole log entry in memory.
-    const copy = { tenant, channel: copyOf(channel), payload: copyOf(payload) };
+    // Copy short strings, because a slice would keep its whole log entry in memory.
+    const own = (text: Bytes) => text.length < COPIED_BYTES_MAX ? copyOf(text) : text;
+    const copy = { tenant, channel: own(channel), payload: own(payload) };
     this.#keep(keptMessage(LOG, place, space, copy));
   }
 
