@@ -101,7 +101,10 @@ async function clientsOf(node: ClusterNode): Promise<() => Promise<void>> {
     for (const _ of [1, 2]) expect(textOf(await writer.read())).toMatch(/^(CLUSTERDOWN|UNKNOWN) /);
     await Promise.all([writer, ...listeners].map((client) => client.whenClosed()));
     expect(await Promise.all(blocked)).toEqual(["closed", "closed", "closed"]);
-    for (const each of streams) expect(await each.text()).toEndWith(`end\ndata: ${ISOLATED}\n\n`);
+    const texts = await Promise.all(streams.map((each) => each.text()));
+    for (const text of texts) expect(text).toEndWith(`end\ndata: ${ISOLATED}\n\n`);
+    // A reader that has had no event resumes from this ID.
+    expect(texts[0]).toMatch(/^: changes\nid: \d+\n\n/);
 
     const refused = ["SUBSCRIBE news", "PUBLISH news x", "BLPOP jobs 0", "GET key"];
     await Promise.all(refused.map(async (line) => {
@@ -114,6 +117,11 @@ async function clientsOf(node: ClusterNode): Promise<() => Promise<void>> {
       expect(response.status).toBe(503);
       expect(response.headers.get("connection")).toBe("close");
     }
+    // An EventSource would not reconnect after an error status.
+    const accept = "text/event-stream";
+    const source = await fetch(`${url}/changes`, { headers: { ...LINEARIZABLE, accept } });
+    expect([source.status, source.headers.get("content-type"), await source.text()])
+      .toEqual([200, accept, `event: end\ndata: CLUSTERDOWN ${ISOLATED}\n\n`]);
 
     expect(textOf(await stale.command("SET", "key", "other"))).toMatch(/^(CLUSTERDOWN|UNKNOWN) /);
     expect(await stale.command("GET", "key")).toBe("value");
