@@ -1,3 +1,4 @@
+import type { KeyUseElsewhere } from "./keys/use_elsewhere.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";
 import { DATABASE_COUNT, REPLY_STRING_BYTES } from "../constants.ts";
@@ -79,6 +80,7 @@ export class ReplyTooLong extends Error {}
 export interface ReadSettings {
   readonly noTouch: boolean;
   readonly deepestFirst: boolean;
+  readonly keyUseElsewhere?: KeyUseElsewhere;
 }
 
 /**
@@ -176,6 +178,8 @@ export class DataContext {
   noTouch = false;
   /** `..` in a JSONPath of a read selects inner values first, as clients over HTTP expect. */
   deepestFirst = false;
+  /** For OBJECT in a read; undefined if only the use of keys at this node counts. */
+  keyUseElsewhere: KeyUseElsewhere | undefined;
   /** Receives the commands that scripts call; undefined when the client is on another node. */
   callObserver: CallObserver | undefined;
   /** Bytes of memory that the reply may still use. Limited only for reads of a single client. */
@@ -334,6 +338,7 @@ export class DataContext {
     this.isLocal = isLocal;
     this.noTouch = isLocal && client !== undefined && client.noTouch;
     this.deepestFirst = client !== undefined && client.deepestFirst;
+    this.keyUseElsewhere = client?.keyUseElsewhere;
     this.callObserver = callObserver;
     this.replyBytesLeft = Infinity;
     this.seenExpireAtMs = NO_EXPIRY;

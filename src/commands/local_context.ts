@@ -172,8 +172,14 @@ export interface NodeView {
   /** Every open connection, ascending by id. */
   clients(): Iterable<ClientView>;
   client(id: number): ClientView | undefined;
-  /** With --always-master or a proxy: CLIENT LIST for the named clients of the other members. */
-  clientsElsewhere(asker: ClientView): Promise<readonly Bytes[]> | undefined;
+  /**
+   * Runs a subcommand of CLIENT on the other members: see `answerOtherNode`. Undefined unless they
+   * are one server with this node to the asker, as with --always-master or a proxy.
+   */
+  clientsElsewhere(
+    asker: ClientView,
+    argv: readonly Bytes[],
+  ): Promise<readonly NodeAnswer[]> | undefined;
   /** The text of INFO for these sections in lower case ("all", "everything", "default", names). */
   info(sections: readonly string[], isProxied?: boolean): Bytes;
   /** The value of `search-max-search-results`. */
@@ -266,4 +272,16 @@ export interface WaitAofArguments {
   /** How many other nodes to wait for: WAITAOF's `numreplicas`. */
   readonly wanted: number;
   readonly timeoutMs: number;
+}
+
+/** The part of a node that lists and controls its clients. */
+export type ClientsView = Pick<
+  NodeView,
+  "clients" | "client" | "unblockClient" | "pauseClients" | "acl" | "databaseCount" | "monotonicMs"
+>;
+
+/** Another member's result of a command. `values` is undefined if it has not answered in time. */
+export interface NodeAnswer {
+  readonly node: number;
+  readonly values: readonly Bytes[] | undefined;
 }

@@ -117,7 +117,7 @@ export class Connections {
 
   /** Builds each part after its dependencies. A callback may refer to a later part. */
   constructor(options: ConnectionsOptions) {
-    const { clock, peers, schedule, submit, runStep, metadata } = options;
+    const { clock, schedule, submit, runStep, metadata } = options;
     const { sessions } = this;
     this.limits = options.limits;
     this.#rulesChanged = options.rulesChanged;
@@ -137,7 +137,7 @@ export class Connections {
     });
     this.waiting = new WaitQueue(options.deadlines, (session) => answers.touch(session));
     this.clientMemory = new ClientMemory(sessions, new RepeatedLines(options.logger, clock));
-    this.peerClients = new PeerClients({ peers, clock, sessions });
+    this.peerClients = new PeerClients(options);
 
     // Access.
     this.logins = this.#makeLogins(options);

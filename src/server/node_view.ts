@@ -33,7 +33,7 @@ import { type InfoSources } from "./features/monitoring/info_sources.ts";
 import type { LatencyMonitor } from "./features/monitoring/latency_monitor.ts";
 import type { Limits } from "./limits.ts";
 import { waitForDisks, waitForReplicas } from "./features/blocked_clients/replica_wait.ts";
-import { proxiedRoleOf, roleOf } from "./cluster/role.ts";
+import { otherNodesOfServer, proxiedRoleOf, roleOf } from "./cluster/role.ts";
 import type { LargeCommandLogs, SlowLog } from "./features/monitoring/slow_log.ts";
 import type { Settings } from "./settings.ts";
 import type { Session } from "./clients/session.ts";
@@ -88,6 +88,7 @@ export class ServerNodeView implements NodeView {
     this.search = options.search;
     this.tenants = options.tenants;
     this.shards = options.shards;
+    connections.peerClients.node = this;
     const pubsub = connections.channels.of(DEFAULT_TENANT);
     this.pubsub = {
       subscription: (client) => connections.subscriptionOf(client as Session),
@@ -156,13 +157,15 @@ export class ServerNodeView implements NodeView {
     return this.#options.connections.sessions.get(id);
   }
 
-  clientsElsewhere(asker: ClientView): Promise<readonly Bytes[]> | undefined {
-    const { group: { clientPorts, identity, ops }, connections } = this.#options;
-    // With shards, clients query each node themselves.
-    const isOneServer =
-      (asker.isProxied || clientPorts.get(identity.nodeId)?.announcement?.isAlwaysMaster) &&
-      !ops.shards.isSharded;
-    return isOneServer ? connections.peerClients.list((asker as Session).tenantId) : undefined;
+  clientsElsewhere(
+    asker: ClientView,
+    argv: readonly Bytes[],
+  ): ReturnType<NodeView["clientsElsewhere"]> {
+    const { group, connections: { peerClients } } = this.#options;
+    const nodes = otherNodesOfServer(group, asker.isProxied === true);
+    return nodes.length === 0
+      ? undefined
+      : peerClients.run(nodes, (asker as Session).tenantId, argv);
   }
 
   get proxiedRole(): RoleView {

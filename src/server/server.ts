@@ -16,6 +16,8 @@ import { Wait } from "./clients/wait_queue.ts";
 import type { MaxmemoryRule } from "./features/eviction/maxmemory_rule.ts";
 import { InnerSession, type Submit } from "./clients/inner_session.ts";
 import { makePending, type Pending, type Session } from "./clients/session.ts";
+import { isOneServer, otherNodesOfServer } from "./cluster/role.ts";
+import { PeerKeyUse } from "./features/monitoring/peer_key_use.ts";
 import type { Connections } from "./connections.ts";
 import { runsScript, withoutWrappers, withUser } from "./entries/run_as.ts";
 import type { RaftGroup } from "./group.ts";
@@ -34,7 +36,7 @@ import {
 } from "./features/proxy_sessions/attempt.ts";
 
 export interface ServerOptions extends Omit<AdmissionOptions, "features"> {
-  readonly features: Omit<AdmissionOptions["features"], "proxyRetry"> & {
+  readonly features: Omit<AdmissionOptions["features"], "keyUse" | "proxyRetry"> & {
     readonly maxmemory: MaxmemoryRule;
   };
   readonly renamedCommands?: RenamedCommands;
@@ -77,7 +79,17 @@ export class Server {
     this.transactions = connections.transactions;
     this.budget = connections.budget;
     this.clientMemory = connections.clientMemory;
-    const features = { ...options.features, proxyRetry: this.#proxyRetry };
+    const { group } = options;
+    const keyUse = new PeerKeyUse({
+      ...options,
+      ops: group.ops,
+      nodesFor: (session) => otherNodesOfServer(group, session.isProxied),
+      mayHaveNodes: () => isOneServer(group, /* isProxied */ this.#proxyRetry.isActive),
+      mayAskInScript: ({ tenantId }, argv) =>
+        connections.scriptCounts.asksForKeyUse(tenantId, argv),
+      resume: (session) => this.answers.touch(session),
+    });
+    const features = { ...options.features, keyUse, proxyRetry: this.#proxyRetry };
     this.admission = new Admission({ ...options, features });
     this.#rules = this.admission.rules;
   }

@@ -123,6 +123,7 @@ beforeEach(() => {
       requestShrink: () => {},
     },
     node: () => ({
+      clientsElsewhere: () => undefined,
       pauseClients: (timeoutMs, mode) =>
         server.admission.pause.set(
           server.monotonicMs() + timeoutMs,

@@ -1,12 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
-import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
+import { SYNTAX_ERROR, unknownOutcome, VerbatimReply } from "../../resp/reply.ts";
 import { parseTimeoutMs } from "../waiting.ts";
-import { clientKill, parseClientFilter } from "./client_filter.ts";
+import { type FilterContext, killClients, parseClientFilter } from "./client_filter.ts";
 import { clientInfoLine } from "./client_info.ts";
 import { IN_TURN, localContainer, type LocalRun } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
-import type { LocalContext } from "../local_context.ts";
+import type { ClientsView, LocalContext, NodeAnswer } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { parseConsistency, parseDurability } from "../levels.ts";
 import { trackingSubcommands } from "./tracking.ts";
@@ -62,13 +62,68 @@ function list(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Re
   const nowMs = context.node.monotonicMs();
   const request = { client: context.client, argv };
   const lines = clients.map((client) => clientInfoLine(client, nowMs, request));
-  const replyWith = (moreLines: readonly Bytes[]) =>
-    new VerbatimReply("txt", lines.concat(moreLines).map((line) => `${line}\n`).join(""));
-  const remoteLines = argv.length === 2 ? context.node.clientsElsewhere(context.client) : undefined;
-  return remoteLines === undefined ? replyWith([]) : remoteLines.then(replyWith);
+  const replyWith = (answers: readonly NodeAnswer[]) => {
+    const others = answers.flatMap(({ node, values = [] }) =>
+      values.map((line) => `${line} node=${node}`)
+    );
+    return new VerbatimReply("txt", lines.concat(others).map((line) => `${line}\n`).join(""));
+  };
+  // A node that does not answer is left out, so that job queues still find their other workers.
+  return context.node.clientsElsewhere(context.client, argv)?.then(replyWith) ?? replyWith([]);
 }
 
-function selectClients(context: LocalContext, argv: readonly Bytes[]): ClientView[] | ErrorReply {
+/** CLIENT KILL addr:port; CLIENT KILL option value [option value …] */
+function kill(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+  const count = killClients(context, argv);
+  if (count instanceof ErrorReply) return count;
+  const isOldForm = argv.length === 3;
+  const replyFor = (total: number) => !isOldForm ? total : total === 0 ? err("No such client") : OK;
+  const namesOne = isOldForm || (argv.length === 4 && /^(id|addr)$/.test(optionName(argv[2])));
+  if (namesOne && count > 0) return replyFor(count);
+  return withOtherNodes(context, argv, (others) => replyFor(count + others), namesOne);
+}
+
+/**
+ * Runs a subcommand on the other nodes too, if they are one server with this one. `replyFor` gets
+ * the number of clients that it has affected there. With `namesOne`, there is at most one.
+ */
+function withOtherNodes(
+  { client, node }: LocalContext,
+  argv: readonly Bytes[],
+  replyFor: (count: number) => Reply,
+  namesOne = false,
+): Reply | Promise<Reply> {
+  return node.clientsElsewhere(client, argv)?.then((answers) => {
+    const count = answers.reduce((sum, { values }) => sum + Number(values?.[0] ?? 0), 0);
+    const silent = answers.find(({ values }) => values === undefined);
+    if (silent === undefined || (namesOne && count > 0)) return replyFor(count);
+    return unknownOutcome(
+      `Node ${silent.node} does not answer: the command was carried out on the nodes that do`,
+    );
+  }) ?? replyFor(0);
+}
+
+/**
+ * Runs CLIENT LIST, KILL, UNBLOCK, PAUSE or UNPAUSE for a client of another node, which has checked
+ * the arguments. Returns the lines of the list, or else the number of affected clients.
+ */
+export async function answerOtherNode(node: ClientsView, argv: readonly Bytes[]): Promise<Bytes[]> {
+  const context = { client: { id: 0 }, node };
+  const name = optionName(argv[1]);
+  if (name === "list") {
+    const clients = selectClients(context, argv);
+    const nowMs = node.monotonicMs();
+    return clients instanceof ErrorReply ? [] : clients.map((each) => clientInfoLine(each, nowMs));
+  }
+  let result: Reply = 0;
+  if (name === "kill") result = killClients(context, argv);
+  else if (name === "unblock") result = await unblockHere(node, argv);
+  else if (name === "pause" || name === "unpause") pauseHere(node, argv);
+  // The only error is a user that this node does not know yet, and that has no clients here.
+  return [String(typeof result === "number" ? result : 0)];
+}
+
+function selectClients(context: FilterContext, argv: readonly Bytes[]): ClientView[] | ErrorReply {
   const { node } = context;
   const isById = argv.length > 3 && optionName(argv[2]) === "id";
   const ids = isById ? argv.slice(3).map(parseOffset) : [];
@@ -129,7 +184,13 @@ function reply({ client }: LocalContext, argv: readonly Bytes[]): Reply {
 }
 
 /** CLIENT UNBLOCK client-id [TIMEOUT | ERROR] */
-function unblock({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+function unblock(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+  const result = unblockHere(context.node, argv);
+  const isHere = !(result instanceof Promise) || context.node.client(Number(argv[2])) !== undefined;
+  return isHere ? result : withOtherNodes(context, argv, (count) => count, /* namesOne */ true);
+}
+
+function unblockHere(node: ClientsView, argv: readonly Bytes[]): ErrorReply | Promise<number> {
   const mode = optionName(argv[3] ?? "timeout");
   if (argv.length > 4) return unknownSubcommandOrArity("client", argv[1]);
   if (mode !== "timeout" && mode !== "error") {
@@ -140,20 +201,18 @@ function unblock({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promis
   return node.unblockClient(id, mode).then((isUnblocked) => isUnblocked ? 1 : 0);
 }
 
-/** CLIENT PAUSE timeout [WRITE | ALL] */
-function pause({ node }: LocalContext, argv: readonly Bytes[]): Reply {
-  const mode = optionName(argv[3] ?? "all");
-  if (mode !== "write" && mode !== "all") return err("CLIENT PAUSE mode must be WRITE or ALL");
-  const timeoutMs = parseTimeoutMs(argv[2]);
-  if (timeoutMs instanceof ErrorReply) return timeoutMs;
-  node.pauseClients(timeoutMs, mode);
-  return OK;
+/** CLIENT PAUSE timeout [WRITE | ALL], and CLIENT UNPAUSE */
+function pause(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+  return pauseHere(context.node, argv) ?? withOtherNodes(context, argv, () => OK);
 }
 
-/** CLIENT UNPAUSE */
-function unpause({ node }: LocalContext): Reply {
-  node.pauseClients(/* timeoutMs */ 0, "all");
-  return OK;
+/** CLIENT UNPAUSE has no arguments, and is a pause of no duration. */
+function pauseHere(node: ClientsView, argv: readonly Bytes[]): ErrorReply | undefined {
+  const mode = optionName(argv[3] ?? "all");
+  if (mode !== "write" && mode !== "all") return err("CLIENT PAUSE mode must be WRITE or ALL");
+  const timeoutMs = parseTimeoutMs(argv[2] ?? "0");
+  if (timeoutMs instanceof ErrorReply) return timeoutMs;
+  node.pauseClients(timeoutMs, mode);
 }
 
 const HELP_LINES = [
@@ -229,7 +288,7 @@ export const clientCommand = localContainer("client", [
   ["capa", -3, capa],
   ["info", 2, info],
   ["list", -2, list],
-  ["kill", -3, clientKill],
+  ["kill", -3, kill],
   ["no-evict", 3, setSwitch("noEvict")],
   ["no-touch", 3, setSwitch("noTouch")],
   ["consistency", -2, consistency],
@@ -238,7 +297,7 @@ export const clientCommand = localContainer("client", [
   }],
   ["reply", 3, reply, { noHttp: true }],
   ["pause", -3, pause],
-  ["unpause", 2, unpause],
+  ["unpause", 2, pause],
   ["unblock", -3, unblock],
   ...trackingSubcommands,
   ["help", 2, () => helpReply("CLIENT", HELP_LINES)],

@@ -1,18 +1,24 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, OK, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { err, ErrorReply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { databaseNumber } from "../../storage/databases.ts";
 import type { ClientView } from "../client_view.ts";
 import { errQuoting, quoted } from "../help.ts";
-import type { LocalContext } from "../local_context.ts";
+import type { ClientsView } from "../local_context.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { ageSecondsOf, flagsOf, idleSecondsOf, parseClientType } from "./client_info.ts";
+
+/** The calling client, and the node whose clients are selected. */
+export interface FilterContext {
+  readonly client: Pick<ClientView, "id">;
+  readonly node: ClientsView;
+}
 
 /** Whether a client is selected. */
 export type ClientFilter = (client: ClientView) => boolean;
 
 /** Makes the filter of an option. `title` is the option's name for errors, as "NOT-DB". */
-type Parse = (value: Bytes, context: LocalContext, title: string) => ClientFilter | ErrorReply;
+type Parse = (value: Bytes, context: FilterContext, title: string) => ClientFilter | ErrorReply;
 
 const ID_NOT_POSITIVE = err("client-id should be greater than 0");
 
@@ -80,7 +86,7 @@ function minSeconds(name: string, read: (client: ClientView, nowMs: number) => n
  * SKIPME.
  */
 export function parseClientFilter(
-  context: LocalContext,
+  context: FilterContext,
   argv: readonly Bytes[],
   skipsMe: boolean,
 ): ClientFilter | ErrorReply {
@@ -117,8 +123,8 @@ function takeIntegers(parser: OptionParser): number[] {
   return integers;
 }
 
-/** CLIENT KILL addr:port; CLIENT KILL option value [option value …] */
-export function clientKill(context: LocalContext, argv: readonly Bytes[]): Reply {
+/** Closes the clients that CLIENT KILL selects on one node. Returns their number. */
+export function killClients(context: FilterContext, argv: readonly Bytes[]): number | ErrorReply {
   const isOldForm = argv.length === 3;
   const args = isOldForm ? [argv[0], argv[1], "addr", argv[2]] : argv;
   const filter = parseClientFilter(context, args, /* skipsMe */ !isOldForm);
@@ -126,6 +132,5 @@ export function clientKill(context: LocalContext, argv: readonly Bytes[]): Reply
   const victims = [...context.node.clients()].filter(filter);
   // The calling client still receives the reply.
   for (const victim of victims) victim.close(/* now */ victim.id !== context.client.id);
-  if (!isOldForm) return victims.length;
-  return victims.length === 0 ? err("No such client") : OK;
+  return victims.length;
 }

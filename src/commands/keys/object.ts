@@ -1,7 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
-import { err, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { KeyRecord } from "../../storage/redis_operations.ts";
 import type { Command, DataCommand } from "../command.ts";
@@ -13,6 +13,7 @@ import { helpReply } from "../help.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
 import { EMBEDDED_BYTES_MAX, encodingOf } from "./encoding.ts";
+import { idleSecondsOf } from "./use_elsewhere.ts";
 
 const NO_LFU = err(
   "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that " +
@@ -51,8 +52,8 @@ function encoding(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /**
- * OBJECT FREQ key: from the accesses known to this node. A script in the log gets an error, because
- * nodes may differ.
+ * OBJECT FREQ key: the highest counter of the nodes that serve the client. A script in the log gets
+ * an error, because nodes may differ.
  */
 function freq(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.findSilently(argv[2]) === undefined) return null;
@@ -60,17 +61,22 @@ function freq(context: DataContext, argv: readonly Bytes[]): Reply {
   const isInLoggedScript = context.isInScript && !context.isLocal;
   if (isInLoggedScript && context.version >= SINCE.unknownKeyUse) return NO_FREQUENCY_IN_LOG;
   if (!context.isLocal || !ops.usage.use.isCountedIn(db)) return NO_LFU;
-  return ops.usage.frequency(db, argv[2]);
+  const others = context.keyUseElsewhere?.find(db, argv[2]);
+  if (others instanceof ErrorReply) return others;
+  // All nodes count the writes, so the logarithmic counters cannot be added.
+  return Math.max(ops.usage.frequency(db, argv[2]), others?.uses ?? 0);
 }
 
 /**
- * OBJECT IDLETIME key: from the reads on this node. In the log, where all nodes must agree, the
- * result is 0, which is replaced before a script receives it (scripting/idle_time.ts).
+ * OBJECT IDLETIME key: from the nodes that serve the client. In the log, where all nodes must
+ * agree, the result is 0, which is replaced before a script receives it (scripting/idle_time.ts).
  */
 function idletime(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.findSilently(argv[2]) === undefined) return null;
-  if (context.isLocal && context.ops.usage.use.isCountedIn(context.db)) return NO_LRU;
-  return context.isLocal ? context.ops.idleSeconds(context.db, argv[2]) : 0;
+  const { ops, db, isLocal, keyUseElsewhere } = context;
+  if (!isLocal) return 0;
+  if (ops.usage.use.isCountedIn(db)) return NO_LRU;
+  return idleSecondsOf(ops, db, argv[2], keyUseElsewhere);
 }
 
 /** OBJECT REFCOUNT key */

@@ -1,26 +1,29 @@
-// OBJECT IDLETIME in a script that runs in the log. Each node knows only its own reads of a key, so
-// the client's node logs its idle times of the script's declared keys together with the script.
+// OBJECT IDLETIME in a script that runs in the log. The nodes differ in the reads that they know, so
+// the client's node logs the idle times of the script's declared keys together with the script.
 // For any other key, no true answer is the same on all nodes, so the command fails.
 
 import type { Bytes } from "../../base/bytes.ts";
-import { err, type ErrorReply } from "../../resp/reply.ts";
+import { err, ErrorReply } from "../../resp/reply.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
+import { idleSecondsOf, type KeyUseElsewhere } from "../keys/use_elsewhere.ts";
 import type { LoggedIdleTimes } from "../pubsub/logged_counts.ts";
 
 export const IDLE_TIME_UNKNOWN: ErrorReply = err(
-  "OBJECT IDLETIME is unknown in a script that may write, unless the key is in KEYS: declare the " +
-    "key, or select the keys with EVAL_RO or FCALL_RO and change them in a second call",
+  "OBJECT IDLETIME is unknown in a script that may write, unless the key is in KEYS and all " +
+    "nodes answer: declare the key, or call OBJECT outside the script",
 );
 
-/** Returns this node's idle times of the keys. */
+/** Returns the idle times of the keys, as far as they are known. */
 export function idleTimesOf(
   ops: RedisOperations,
   db: number,
   keys: readonly Bytes[],
+  elsewhere: KeyUseElsewhere | undefined,
 ): LoggedIdleTimes {
-  const entries = keys.map((key) => {
+  const entries = keys.flatMap((key) => {
     const version = ops.findWithoutUse(db, key)?.version ?? 0;
-    return [key, [version, version === 0 ? 0 : ops.idleSeconds(db, key)]];
+    const idleS = version === 0 ? 0 : idleSecondsOf(ops, db, key, elsewhere);
+    return idleS instanceof ErrorReply ? [] : [[key, [version, idleS]]];
   });
   return { db, keys: Object.fromEntries(entries) };
 }

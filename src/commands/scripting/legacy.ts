@@ -6,7 +6,6 @@ import { SINCE } from "../../state_versions.ts";
 import type { Command, DataCommand } from "../command.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { CommandTable } from "./calls.ts";
-import { IDLE_TIME_UNKNOWN } from "./idle_time.ts";
 
 /** The commands that scripts may call only from some version on, with that version. */
 const CALLABLE_SINCE: readonly (readonly [version: number, names: readonly string[]])[] = [
@@ -57,5 +56,7 @@ export function legacyIdleTime(code: Bytes): Reply {
 /** What version 13 appended to the error of a script that had received `legacyIdleTime`. */
 export function legacyIdleTimeAdvice(luaError: Bytes): Bytes {
   const isNoNumber = /attempt to (compare|perform arithmetic)|number expected/.test(luaError);
-  return isNoNumber ? ` ${IDLE_TIME_UNKNOWN.text.slice("ERR ".length)}.` : "";
+  if (!isNoNumber) return "";
+  return " OBJECT IDLETIME is unknown in a script that may write, unless the key is in KEYS: declare " +
+    "the key, or select the keys with EVAL_RO or FCALL_RO and change them in a second call.";
 }

@@ -30,7 +30,9 @@ export interface AdmissionOptions {
   readonly connections: Connections;
   readonly group: RaftGroup;
   /** The rules of the features that neither `connections` nor `group` has. */
-  readonly features: Readonly<Record<"tenants" | "shards" | "maxmemory" | "proxyRetry", Rule>>;
+  readonly features: Readonly<
+    Record<"tenants" | "shards" | "maxmemory" | "keyUse" | "proxyRetry", Rule>
+  >;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly limits: Pick<Limits, "replicasMin">;
@@ -121,6 +123,7 @@ export class Admission {
       connections.channels.flow, // other nodes lag behind published messages
       this.throttle, // state.db lags behind the client's writes
       this.pacing, // slow scripts
+      features.keyUse, // OBJECT needs the reads of the other nodes
 
       // Before a data command begins.
       logLimitsRule(group),

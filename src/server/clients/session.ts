@@ -19,6 +19,7 @@ import { type QueuedCommand, Transaction } from "./transaction.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import { UnwrittenShare } from "./unwritten_share.ts";
 import type { OnNoSpace } from "./unread_replies.ts";
+import type { KeyUseElsewhere } from "../../commands/keys/use_elsewhere.ts";
 import type { Watches } from "./watches.ts";
 import type { DefaultLevels } from "./levels.ts";
 import type { ClientRequest } from "./request.ts";
@@ -158,6 +159,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   libVersion: Bytes = "";
   noEvict = false;
   noTouch = false;
+  /** What the other nodes have reported for OBJECT; undefined if only this node's reads count. */
+  keyUseElsewhere: KeyUseElsewhere | undefined;
   wantsNotices = false;
   isReadOnly = false;
   replyMode: "on" | "off" | "skip" = "on";

@@ -1,6 +1,6 @@
 import { splitAddress } from "../../commands/discovery/endpoints.ts";
 import type { RoleView } from "../../commands/local_context.ts";
-import { isReplica } from "../../raft/membership.ts";
+import { isReplica, memberIds } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../group.ts";
 import { isLoading } from "./membership_requests.ts";
@@ -88,4 +88,21 @@ export function roleOf(group: RaftGroup): RoleView {
 export function proxiedRoleOf(group: RaftGroup): RoleView {
   if (group.source.table.isFollowing) return roleOf(group);
   return { role: "master", offset: group.ops.applied.index, replicas: [] };
+}
+
+/**
+ * Whether this node has other members that are one server with it to a client: with
+ * --always-master, or behind a proxy. With shards, clients address each node themselves.
+ */
+export function isOneServer(group: RaftGroup, isProxied: boolean): boolean {
+  const { raft, clientPorts, identity, ops } = group;
+  if (!isProxied && !clientPorts.get(identity.nodeId)?.announcement?.isAlwaysMaster) return false;
+  const { voters, learners } = raft.configuration;
+  return voters.length + learners.length > 1 && !ops.shards.isSharded;
+}
+
+/** The other members if `isOneServer`, and otherwise none. */
+export function otherNodesOfServer(group: RaftGroup, isProxied: boolean): NodeId[] {
+  if (!isOneServer(group, isProxied)) return [];
+  return memberIds(group.raft.configuration).filter((id) => id !== group.identity.nodeId);
 }

@@ -34,6 +34,23 @@ export class KeyUsage {
     return record === undefined ? 0 : use.decayed(record.uses, nowS - Math.abs(record.usedAtS));
   }
 
+  /**
+   * This node's use of a key, without a read of the disk. A key that is not cached counts as used
+   * with the latest key that has left the cache, so it never seems idle for longer than it is.
+   */
+  knownUse(db: number, key: Bytes): { idleS: number; uses: number } {
+    const { keyspaces, ledger: { use }, cache: { nowS } } = this.#state();
+    const keyspace = keyspaces.find(db);
+    const record = keyspace?.peek(key);
+    if (record === undefined) {
+      const uses = use.recall(key, nowS)?.uses ?? 0;
+      const idleS = nowS - (keyspace?.uncachedUseS ?? nowS);
+      return { idleS, uses: use.decayed(uses, idleS) };
+    }
+    const idleS = nowS - Math.abs(record.usedAtS);
+    return { idleS, uses: use.decayed(record.uses, idleS) };
+  }
+
   /** The size of all databases that clients see. */
   get totalBytes(): number {
     return this.#state().keyspaces.totals.bytes;

@@ -78,6 +78,8 @@ export class Keyspace implements ValueHost, CachedKeys {
   dataBytes: number;
   /** The number of existing keys with a record. If it equals `keys`, no lookup needs SQL. */
   residentKeys = 0;
+  /** No key without a record was used after this time, on the cache's clock. */
+  uncachedUseS: number;
   /** Whether SQL may have rows of this slot, or will when the current flush commits. */
   hasRows: boolean;
   readonly created: CreatedKeys;
@@ -101,6 +103,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   constructor(context: KeyspaceContext, row: Readonly<StoredDatabase>, space: number) {
     const { cache, tables, ledger } = this.context = context;
     this.#cache = cache;
+    this.uncachedUseS = cache.nowS;
     this.slot = row.slot;
     this.space = space;
     this.#seed = ledger.hashSeed ^ Math.imul(space, 0x9e3779b1);
@@ -243,6 +246,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   onEvict(record: CacheRecord): void {
     const { use } = this.context.ledger;
     if (use.isKept) use.keep(record.name, Math.abs(record.usedAtS), record.uses);
+    this.uncachedUseS = Math.max(this.uncachedUseS, Math.abs(record.usedAtS));
     this.residentKeys--;
     this.#storedNames.add(record.hash);
   }

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { allConnected } from "../conversation.ts";
 import { problemsAt } from "../damage/support.ts";
-import { freePort, until } from "../harness.ts";
+import { freePort, sleep, until } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
 import { issue, login } from "../tenants/logins.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
@@ -53,7 +53,7 @@ test("CLUSTER LINKS has both directions for each other member", async () => {
   );
 });
 
-test("CLIENT LIST has the named clients of all nodes, for a tenant only its own", async () => {
+test("CLIENT LIST and KILL reach the clients of all nodes, for a tenant only its own", async () => {
   const [here, there] = cluster.nodes;
   const password = await issue(await here.client(), "ADD shop");
   const [worker, own] = [
@@ -63,11 +63,92 @@ test("CLIENT LIST has the named clients of all nodes, for a tenant only its own"
   await own.command("CLIENT", "SETNAME", "shop-worker");
   const all = String(await here.command("CLIENT", "LIST"));
   expect(all.match(/name=\S+/g)).toEqual(["name=worker", "name=shop-worker"]);
-  expect(await here.command("CLIENT", "KILL", "ID", /id=(\d+).*name=worker/.exec(all)![1])).toBe(0);
+  const id = /id=(\d+).*name=worker/.exec(all)![1];
+  expect(await here.command("CLIENT", "LIST", "ID", id)).toMatch(
+    /^[^\n]*name=worker .* node=\d+\n$/,
+  );
   const tenant = await login(here.port, password);
   expect(String(await tenant.command("CLIENT", "LIST")).match(/name=\S+/g))
     .toEqual(["name=shop-worker"]);
-  for (const client of [worker, own, tenant]) client.close();
+  const popped = worker.command("BLPOP", "none", "0");
+  await until(async () => (await there.info("clients"))?.blocked_clients === "1", "BLPOP");
+  const requests = [["CLIENT", "UNBLOCK", id], ["CLIENT", "KILL", "ID", id]];
+  expect(await tenant.pipeline(requests)).toEqual([0, 0]);
+  expect([await here.command("CLIENT", "UNBLOCK", id), await popped]).toEqual([1, null]);
+  expect(await tenant.command("CLIENT", "KILL", "USER", "default")).toBe(1);
+  await own.whenClosed();
+  expect(await here.command("CLIENT", "KILL", "ID", id)).toBe(1);
+  await worker.whenClosed();
+  tenant.close();
+});
+
+test("CLIENT PAUSE and KILL USER reach all nodes, or say that they do not", async () => {
+  const [here, there, third] = await cluster.leaderFirst();
+  await here.command("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all");
+  await cluster.converged();
+  const clients = await Promise.all(cluster.nodes.map((node) => connect(node, "AUTH app pw")));
+  expect(await there.command("CLIENT", "PAUSE", "60000", "WRITE")).toBe("OK");
+  const writes = Promise.all(clients.map((client) => client.command("INCR", "paused")));
+  await sleep(200);
+  expect(await here.command("GET", "paused")).toBe(null);
+  expect(await third.command("CLIENT", "UNPAUSE")).toBe("OK");
+  expect((await writes).sort()).toEqual([1, 2, 3]);
+  expect(await there.command("CLIENT", "KILL", "USER", "app")).toBe(3);
+  await Promise.all(clients.map((client) => client.whenClosed()));
+
+  third.signal("SIGSTOP");
+  const lines = ["CLIENT KILL USER app", "CLIENT UNPAUSE", "OBJECT IDLETIME paused"];
+  const script = [
+    "EVAL",
+    "return ARGV[1] or redis.call('OBJECT', 'IDLETIME', KEYS[1])",
+    "1",
+    "paused",
+  ];
+  const requests = [...lines.map((line) => line.split(" ")), script, [...script, "unasked"]];
+  const replies = await Promise.all(requests.map(async (argv) => {
+    const client = await connect(here);
+    return textOf(await client.command(...argv).finally(() => client.close()));
+  }));
+  third.signal("SIGCONT");
+  expect(replies).toEqual([
+    expect.stringMatching(/^UNKNOWN Node \d+ does not answer/),
+    expect.stringMatching(/^UNKNOWN Node \d+ does not answer/),
+    expect.stringMatching(/^ERR .* node \d+ does not answer/),
+    expect.stringMatching(/^ERR OBJECT IDLETIME is unknown/),
+    "unasked",
+  ]);
+  await cluster.converged();
+});
+
+test("a key that is read at one node is in use at all", async () => {
+  const [leader, reader, other] = await cluster.leaderFirst();
+  const client = await connect(other, "MSET read 1 idle 1");
+  const script = "return redis.call('OBJECT', 'IDLETIME', KEYS[1])";
+  const idleTimesOf = async (key: string) => {
+    const ways = [["OBJECT", "IDLETIME", key], ["EVAL", script, "1", key], [
+      "EVAL_RO",
+      script,
+      "1",
+      key,
+    ]];
+    const replies = await client.pipeline([...ways, ["MULTI"], ...ways, ["EXEC"]]);
+    return [...replies.slice(0, 3), ...replies.at(-1) as number[]].map((each) => Number(each) >= 2);
+  };
+  await sleep(4100);
+  expect(await idleTimesOf("read")).toEqual(Array(6).fill(true));
+  await reader.command("GET", "read");
+  expect(await idleTimesOf("read")).toEqual(Array(6).fill(false));
+  expect(await idleTimesOf("idle")).toEqual(Array(6).fill(true));
+  expect(textOf(await client.command("EVAL_RO", script.replace("KEYS", "ARGV"), "0", "idle")))
+    .toMatch(/^ERR The key's use at the other nodes is unknown/);
+
+  for (const node of cluster.nodes) await node.command("CONFIG", "SET", "lfu-log-factor", "0");
+  await leader.command("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu");
+  await cluster.converged();
+  for (let left = 50; left > 0; left--) await reader.command("GET", "read");
+  expect(await client.command("OBJECT", "FREQ", "read")).toBeGreaterThan(50);
+  await leader.command("CONFIG", "SET", "maxmemory-policy", "noeviction");
+  client.close();
 });
 
 test("a stalled node leaves connected_slaves, and its subscribers learn of lost messages", async () => {

@@ -1,81 +1,68 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
-import { clientInfoLine } from "../../../commands/connection/client_info.ts";
+import { answerOtherNode } from "../../../commands/connection/client.ts";
+import type { ClientView } from "../../../commands/client_view.ts";
+import type { ClientsView, NodeAnswer } from "../../../commands/local_context.ts";
 import type { NodeId } from "../../../raft/types.ts";
-import type { TenantId } from "../../../storage/databases.ts";
+import { type TenantId, tenantOf } from "../../../storage/databases.ts";
 import { traitsOf } from "../../../storage/tenant_traits.ts";
-import type { PeerMessages, PeerRun } from "../../peer_link.ts";
-import type { Session } from "../../clients/session.ts";
+import type { PeerMessages } from "../../peer_link.ts";
+import { PeerQuestion, type PeerQuestionOptions } from "./peer_question.ts";
 
-/** A node that has not answered within this time is left out of the list. */
 const ANSWER_MS_MAX = 1000;
-/** Offsets the IDs of other nodes' clients, so that CLIENT KILL cannot match a local client. */
-const ID_FACTOR = 10 ** 12;
+const PLAIN_LIST = ["CLIENT", "LIST"];
 
 export interface PeerClientsOptions {
   readonly peers: PeerMessages;
   readonly clock: Clock;
-  readonly sessions: ReadonlyMap<number, Session>;
+  readonly fatal: (error: unknown) => void;
 }
 
 /**
- * Lists the named clients of the other members, by which job queues find their workers. Messages
- * between nodes: `clients? ID tenant`, answered by `clients ID line …`.
+ * Runs the subcommands of CLIENT that concern other clients on the other members. A question has
+ * the caller's tenant and the command, whose permissions the caller's node has checked.
  */
 export class PeerClients {
-  readonly #options: PeerClientsOptions;
-  /** The connected members. */
-  readonly #nodes = new Set<NodeId>();
-  readonly #pendingAnswers = new Map<string, (lines: readonly Bytes[]) => void>();
-  #lastId = 0;
+  /** This node's clients. Set when the node's view exists. */
+  node: ClientsView | undefined;
+  /** The previous release knows only this question, which stands for a plain CLIENT LIST. */
+  readonly #plainList: PeerQuestion;
+  readonly #command: PeerQuestion;
 
-  constructor(options: PeerClientsOptions) {
-    this.#options = options;
-    const { peers, clock, sessions } = options;
-    peers.on("clients?", (from, [, id, tenantText]) => {
-      const tenant = Number(tenantText);
-      const namedSessions = [...sessions.values()].filter((session) =>
-        session.name !== "" && (traitsOf(tenant).administersNode || session.tenantId === tenant)
-      );
-      const nowMs = clock.monotonicMs();
-      const lines = namedSessions.map((each) => clientInfoLine(each, nowMs));
-      peers.send(from, ["clients", id].concat(lines));
-    });
-    peers.on("clients", (_from, args) => this.#pendingAnswers.get(args[1])?.(args.slice(2)));
-    peers.watch(this);
+  constructor({ peers, clock, fatal }: PeerClientsOptions) {
+    const serve: PeerQuestionOptions["serve"] = ([tenant, ...argv], answer) => {
+      if (this.node === undefined) return;
+      const node = clientsOf(this.node, Number(tenant));
+      answerOtherNode(node, argv.length > 0 ? argv : PLAIN_LIST).then(answer).catch(fatal);
+    };
+    const common = { peers, clock, serve, timeoutMs: ANSWER_MS_MAX };
+    this.#plainList = new PeerQuestion({ ...common, names: ["clients?", "clients"] });
+    this.#command = new PeerQuestion({ ...common, names: ["client?", "client"] });
   }
 
-  connected({ nodeId }: PeerRun): void {
-    this.#nodes.add(nodeId);
+  /** Runs a subcommand of CLIENT on these nodes, for a client of the tenant. */
+  run(nodes: readonly NodeId[], tenant: TenantId, argv: readonly Bytes[]): Promise<NodeAnswer[]> {
+    const isPlainList = argv.length === 2 && argv[1].toUpperCase() === PLAIN_LIST[1];
+    const question = isPlainList ? this.#plainList : this.#command;
+    const args = [String(tenant)].concat(isPlainList ? [] : argv);
+    return Promise.all(
+      nodes.map(async (node) => ({ node, values: await question.ask(node, args) })),
+    );
   }
+}
 
-  disconnected(node: NodeId): void {
-    this.#nodes.delete(node);
-  }
-
-  /** The lines of CLIENT LIST that a tenant may see; undefined without other members. */
-  list(tenant: TenantId): Promise<Bytes[]> | undefined {
-    if (this.#nodes.size === 0) return undefined;
-    const nodes = [...this.#nodes].sort((a, b) => a - b);
-    return Promise.all(nodes.map(async (node, at) => {
-      const offsetId = (id: string) => String((at + 1) * ID_FACTOR + Number(id));
-      const lines = await this.#ask(node, tenant);
-      return lines.map((line) => `${line.replace(/\d+/, offsetId)} node=${node}`);
-    })).then((lists) => lists.flat());
-  }
-
-  #ask(node: NodeId, tenant: TenantId): Promise<readonly Bytes[]> {
-    const { peers, clock } = this.#options;
-    const id = String(++this.#lastId);
-    return new Promise((resolve) => {
-      const settle = (lines: readonly Bytes[] = []) => {
-        timer.cancel();
-        this.#pendingAnswers.delete(id);
-        resolve(lines);
-      };
-      const timer = clock.after(ANSWER_MS_MAX, () => settle());
-      this.#pendingAnswers.set(id, settle);
-      if (!peers.send(node, ["clients?", id, String(tenant)])) settle();
-    });
-  }
+/** The clients of a node that a tenant may see. */
+function clientsOf(node: ClientsView, tenant: TenantId): ClientsView {
+  if (traitsOf(tenant).administersNode) return node;
+  const isOwn = (client?: ClientView) => client !== undefined && tenantOf(client.db) === tenant;
+  return {
+    acl: node.acl,
+    databaseCount: node.databaseCount,
+    monotonicMs: () => node.monotonicMs(),
+    clients: () => [...node.clients()].filter(isOwn),
+    client: (id) => isOwn(node.client(id)) ? node.client(id) : undefined,
+    unblockClient: async (id, reply) =>
+      isOwn(node.client(id)) && await node.unblockClient(id, reply),
+    pauseClients() {},
+  };
 }

@@ -5,6 +5,7 @@ import type { NodeId } from "../../../raft/types.ts";
 import { encodeReply } from "../../../resp/encoder.ts";
 import { err, type Reply } from "../../../resp/reply.ts";
 import type { PeerMessages } from "../../peer_link.ts";
+import { PeerQuestion } from "./peer_question.ts";
 
 /** The timeout for an answer. */
 const ANSWER_MS_MAX = 2000;
@@ -37,18 +38,18 @@ export interface PeerCommandsOptions {
  */
 export class PeerCommands {
   readonly #options: PeerCommandsOptions;
-  /** By node and ID. */
-  readonly #pendingAnswers = new Map<string, (reply: Bytes | undefined) => void>();
-  #lastId = 0;
+  readonly #question: PeerQuestion;
 
   constructor(options: PeerCommandsOptions) {
     this.#options = options;
-    const { peers, services } = options;
-    peers.on("ran", (from, [, id, reply]) => this.#pendingAnswers.get(`${from} ${id}`)?.(reply));
-    peers.on("run", (from, [, id, ...argv]) => {
-      if (!isDiagnostic(argv)) return;
-      const answer = async () => peers.send(from, ["ran", id, await this.#run(argv)]);
-      void services.runAsync("console", answer);
+    this.#question = new PeerQuestion({
+      ...options,
+      names: ["run", "ran"],
+      timeoutMs: ANSWER_MS_MAX,
+      serve: (argv, answer) => {
+        if (!isDiagnostic(argv)) return;
+        void options.services.runAsync("console", async () => answer([await this.#run(argv)]));
+      },
     });
   }
 
@@ -68,18 +69,7 @@ export class PeerCommands {
     return reply.length > ANSWER_BYTES_MAX ? encodeReply(TOO_LONG, 2) : reply;
   }
 
-  #ask(node: NodeId, argv: readonly Bytes[]): Promise<Bytes | undefined> {
-    const { clock, peers } = this.#options;
-    const id = String(++this.#lastId);
-    return new Promise((resolve) => {
-      const settle = (reply?: Bytes) => {
-        timer.cancel();
-        this.#pendingAnswers.delete(`${node} ${id}`);
-        resolve(reply);
-      };
-      const timer = clock.after(ANSWER_MS_MAX, () => settle());
-      this.#pendingAnswers.set(`${node} ${id}`, settle);
-      if (!peers.send(node, ["run", id, ...argv])) settle();
-    });
+  async #ask(node: NodeId, argv: readonly Bytes[]): Promise<Bytes | undefined> {
+    return (await this.#question.ask(node, argv))?.[0];
   }
 }

@@ -3,6 +3,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { NEW_USER } from "../../../commands/acl/user.ts";
 import type { DataCommand, RunnableCommand } from "../../../commands/command.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
+import { NO_USE_KNOWN } from "../../../commands/keys/use_elsewhere.ts";
 import { resolve } from "../../../commands/table.ts";
 import { ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../../resp/reply.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
@@ -112,6 +113,7 @@ export function runIsolatedRead(
     [command] = asUser({ user, restriction }, command, argv, () => {});
   }
   context.deepestFirst = deepestFirst;
+  context.keyUseElsewhere = NO_USE_KNOWN;
   context.db = db;
   try {
     return context.runIsolatedRead(command, argv, bytesMax);

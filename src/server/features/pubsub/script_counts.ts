@@ -29,6 +29,7 @@ const CACHED_TEXT_BYTES_MAX = 4096;
 interface Calls {
   readonly pubsub: boolean;
   readonly idleTime: boolean;
+  readonly frequency: boolean;
   /** Whether the text has the word PUBLISH. */
   readonly publish: boolean;
   /** Set when it is first needed. */
@@ -39,8 +40,15 @@ function callsIn(text: Bytes): Calls {
   return {
     pubsub: /["']pubsub["']/i.test(text),
     idleTime: /["']idletime["']/i.test(text),
+    frequency: /["']freq["']/i.test(text) && /["']object["']/i.test(text),
     publish: /publish/i.test(text),
   };
+}
+
+/** The name of a script command in lower case, without the suffix of its read-only form. */
+function kindOf(name: Bytes): string {
+  const lower = name.toLowerCase();
+  return lower.endsWith("_ro") ? lower.slice(0, -"_ro".length) : lower;
 }
 
 /** The counts of a script that does not need the lists. */
@@ -70,7 +78,7 @@ export class ScriptCounts {
 
   /** Returns a script command with the counts added; undefined if the script needs no counts. */
   withCountsAdded(
-    { tenantId: tenant, db }: Session,
+    { tenantId: tenant, db, keyUseElsewhere }: Session,
     command: DataCommand,
     request: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
@@ -87,7 +95,7 @@ export class ScriptCounts {
     const { pubsub = true, idleTime = true } = calls ?? {};
     if (!pubsub && !idleTime && !isPubSubInArgv && publishCalls === undefined) return undefined;
     const [KEYS, ARGV] = [argv.slice(3, keysEnd), argv.slice(keysEnd)];
-    const idleTimes = idleTime ? idleTimesOf(this.#ops, db, KEYS) : undefined;
+    const idleTimes = idleTime ? idleTimesOf(this.#ops, db, KEYS, keyUseElsewhere) : undefined;
     const mayUseOthers = publishCalls?.hasComputedChannel || publishCalls?.hasComputedCommand;
     const lists = pubsub || isPubSubInArgv || mayUseOthers
       ? this.#count(tenant, argv.slice(3))
@@ -102,6 +110,12 @@ export class ScriptCounts {
     }
     const counts: LoggedCounts = { ...lists, idleTimes, receivers };
     return withCounts(JSON.stringify(counts), command, request);
+  }
+
+  /** Whether a known script may call OBJECT IDLETIME or OBJECT FREQ. `argv` has no wrappers. */
+  asksForKeyUse(tenant: TenantId, argv: readonly Bytes[]): boolean {
+    const calls = this.#callsOf(tenant, argv);
+    return calls !== undefined && (calls.idleTime || calls.frequency);
   }
 
   /** Notes that a script has queried a channel, so that later scripts get that channel's count. */
@@ -119,7 +133,7 @@ export class ScriptCounts {
 
   /** Undefined if this node does not know the script. */
   #callsOf(tenant: TenantId, argv: readonly Bytes[]): Calls | undefined {
-    const name = argv[0].toLowerCase();
+    const name = kindOf(argv[0]);
     const script = argv[1];
     if (name === "eval") {
       const calls = callsIn(script);
@@ -143,7 +157,7 @@ export class ScriptCounts {
   }
 
   #textOf(tenant: TenantId, [command, script]: readonly Bytes[]): Bytes | undefined {
-    const name = command.toLowerCase();
+    const name = kindOf(command);
     if (name === "eval") return script;
     if (name === "fcall") return this.#scripting.librariesOf(tenant).find(script)?.[0].code;
     return this.#scripting.table.find(tenant, script.toLowerCase());

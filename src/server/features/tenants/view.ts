@@ -58,7 +58,7 @@ export function tenantView(
     search: node.search,
     sentinel: node.sentinel,
     tracking: node.tracking,
-    clientsElsewhere: (asker) => node.clientsElsewhere(asker),
+    clientsElsewhere: (asker, argv) => node.clientsElsewhere(asker, argv),
     monitor: (client) => node.monitor(client),
 
     // Shared by all tenants.
