@@ -424,6 +424,10 @@ export class Channels {
       }
       const args = ["publish", scopedSpaceOf(tenant, space), channel, payload];
       this.kept.flushTo(node);
+      // The subscribers must not get this message ahead of earlier ones.
+      if (this.kept.mayBeOvertaken(node, tenant)) {
+        this.#peers.send(node, ["missed", `${tenant}`, space, channel, /* age */ "0"]);
+      }
       if (isConnected && this.#peers.send(node, args)) {
         receivers += receiversThere;
         sent.recordSent(tenant, space, channel, payload);

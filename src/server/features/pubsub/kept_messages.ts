@@ -80,6 +80,8 @@ export class KeptMessages {
   readonly #olderNodes = new Set<NodeId>();
   /** The tenants for which this node has sent a `skip` notice, and has kept no message since. */
   readonly #skippedTenants = new Set<TenantId>();
+  /** The tenants of which this node has kept a message of its own. */
+  readonly #publishedTenants = new Set<TenantId>();
   /**
    * - `starting`: the node keeps all messages, because it does not know the leases yet. That ends
    *   when it meets its peers, or when the history is full for the first time.
@@ -222,6 +224,11 @@ export class KeptMessages {
     this.#copies.flushTo(node);
   }
 
+  /** Whether a frame to a node may overtake copies of a tenant's messages, despite `flushTo`. */
+  mayBeOvertaken(node: NodeId, tenant: TenantId): boolean {
+    return this.#copies.awaitsReportOf(node) && this.#publishedTenants.has(tenant);
+  }
+
   /**
    * Numbers a message, and delivers it on all nodes, unless it is a proxy's retry. Holds the
    * publisher's output until a majority has the message. Returns the reply of the PUBLISH.
@@ -240,6 +247,7 @@ export class KeptMessages {
       !isSoleVoter(configuration(), nodeId);
     if (earlier === undefined) {
       if (this.#skippedTenants.size > 0) this.#skippedTenants.delete(message.tenant);
+      this.#publishedTenants.add(message.tenant);
       const place = this.#nextPlace();
       const kept = keptMessage(nodeId, place, message.space, message, id, request, receivers);
       this.#keep(kept, needsReceipts);

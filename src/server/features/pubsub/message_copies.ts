@@ -106,6 +106,11 @@ export class MessageCopies {
     return this.#peers.size > 0 && [...this.#peers.values()].every((peer) => peer.hasReported);
   }
 
+  /** Whether a node is connected, but gets no copies yet because it has not reported its places. */
+  awaitsReportOf(node: NodeId): boolean {
+    return this.#peers.get(node)?.hasReported === false;
+  }
+
   /** Whether all other members are connected. */
   get reachesAll(): boolean {
     return this.#unreached().length === 0;
