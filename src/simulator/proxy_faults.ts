@@ -25,7 +25,8 @@ export async function failBehindProxy(
   const { world, random, within, pass, reportStuck } = options;
   const proxy = new SimProxy(world, random, voters);
   const { core, progress } = proxy;
-  for (const key of ["counter:a", "counter:b"]) proxy.addClient(counting(key));
+  proxy.addClient(counting("counter:a"));
+  proxy.addNotifiedClient(counting("counter:b"));
   for (const key of ["page:a", "page:b"]) proxy.addClient(copying(key));
   proxy.addWatchingClient();
   proxy.addClient(producing("jobs"));

@@ -50,6 +50,13 @@ export const ownCommands: Descriptions = {
     summary: "Show or set the consistency level of the connection",
     arguments: [oneOf("level", "LINEARIZABLE|LEASE|STALE"), "[age]"],
   }),
+  "client|maint_notifications": own({
+    group: "connection",
+    flags: ["noscript", "loading", "stale"],
+    categories: ["@slow", "@connection"],
+    summary: "Control whether the connection is told of failovers that delay its replies",
+    arguments: "enabled:<ON|OFF> [MOVING-ENDPOINT-TYPE endpoint-type]",
+  }),
   "idempotent": own({
     group: "generic",
     flags: ["denyoom", "noscript", "movablekeys"],

@@ -17,6 +17,7 @@ export const INVALID_CLIENT_NAME = err(
 );
 
 const ATTRIBUTE = /^[!-~]*$/;
+const ENDPOINT_TYPE = /^((in|ex)ternal-(ip|fqdn)|none)$/;
 
 /** Whether `text` is valid as a client's name or library: printable ASCII without spaces. */
 export function isClientAttribute(text: Bytes): boolean {
@@ -154,6 +155,22 @@ function setSwitch(name: "noEvict" | "noTouch"): LocalRun {
 }
 
 /**
+ * CLIENT MAINT_NOTIFICATIONS <ON | OFF> [MOVING-ENDPOINT-TYPE type], of Redis Software. The type
+ * has no effect, because no client is ever told to move to another address.
+ */
+function maintNotifications({ client }: LocalContext, argv: readonly Bytes[]): Reply {
+  const [mode, option, type] = argv.slice(2, 5).map(optionName);
+  const hasValidOptions = argv.length === 3 ||
+    (argv.length === 5 && option === "moving-endpoint-type" && ENDPOINT_TYPE.test(type));
+  if ((mode !== "on" && mode !== "off") || !hasValidOptions) return SYNTAX_ERROR;
+  if (mode === "on" && client.protocol !== 3) {
+    return err("maintenance notifications need RESP3: send HELLO 3 first");
+  }
+  client.wantsNotices = mode === "on";
+  return OK;
+}
+
+/**
  * CLIENT CONSISTENCY [LINEARIZABLE | LEASE | STALE [age]]: shows or sets the consistency level.
  * `age`, as in "500ms" or "2s", limits how old the data may be.
  */
@@ -254,6 +271,8 @@ const HELP_LINES = [
   "    NOT- before an option other than SKIPME, MAXAGE and IDLE inverts it.",
   "LIST [<option> <value> [...]]",
   "    Return information about client connections. The options are those of KILL.",
+  "MAINT_NOTIFICATIONS (ON|OFF) [MOVING-ENDPOINT-TYPE <type>]",
+  "    Control the pushes that announce a failover while this connection waits for a reply.",
   "UNPAUSE",
   "    Stop the current client pause, resuming traffic.",
   "PAUSE <timeout> [WRITE|ALL]",
@@ -286,6 +305,7 @@ export const clientCommand = localContainer("client", [
   ["setname", 3, setName, IN_TURN],
   ["setinfo", 4, setInfo, IN_TURN],
   ["capa", -3, capa],
+  ["maint_notifications", -3, maintNotifications, { noHttp: true }],
   ["info", 2, info],
   ["list", -2, list],
   ["kill", -3, kill],

@@ -14,7 +14,7 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "command readonly readwrite asking multi exec discard watch unwatch",
     "subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe",
     "client| id getname setname setinfo capa info list no-touch consistency durability reply tracking",
-    "client| caching getredir trackinginfo",
+    "client| caching getredir trackinginfo maint_notifications",
     "command| count docs getkeys getkeysandflags info list",
     "acl| cat genpass whoami users list getuser",
     "script| kill debug show exists",

@@ -19,6 +19,7 @@ import { SimStream } from "../nodes/stream.ts";
 import { ProxiedSession } from "../../listeners/resp/proxied_session.ts";
 import { Limits } from "../../server/limits.ts";
 import { SINCE } from "../../state_versions.ts";
+import { NotifiedTimeout } from "./notices.ts";
 import { NO_LOG } from "../observe.ts";
 
 const REQUEST_TIMEOUT_MS = 60_000;
@@ -77,6 +78,14 @@ export class SimProxy {
     this.#converse(this.progress.push(0) - 1, conversation, () => false);
   }
 
+  /** As `addClient`, for a client that asks for notices of failovers, and must never time out. */
+  addNotifiedClient(conversation: Conversation): void {
+    const timeout = new NotifiedTimeout((what) =>
+      this.#world.oracle.violate("a proxy announces each long wait", what)
+    );
+    this.#converse(this.progress.push(0) - 1, conversation, () => false, timeout);
+  }
+
   /**
    * Adds a client with optimistic transactions. It may be closed only at an EXEC whose WATCH no
    * node has described, or that is older than a node's change feed (protocol.md, W3).
@@ -117,20 +126,31 @@ export class SimProxy {
   }
 
   /** `onClose` returns whether the connection was allowed to close. */
-  #converse(clientIndex: number, conversation: Conversation, onClose: () => boolean): void {
+  #converse(
+    clientIndex: number,
+    conversation: Conversation,
+    onClose: () => boolean,
+    timeout?: NotifiedTimeout,
+  ): void {
     const { scheduler, oracle } = this.#world;
     const socket = this.open();
     const violate = (what: string) =>
       oracle.violate("behind a proxy, each command runs once", what);
     let awaited = "";
     let sent = "";
+    // No wait can be announced before the client has asked for notices.
+    let hasSetUp = false;
     const send = ([requests, replies]: Exchange): void => {
       awaited = replies;
       sent = requests.join(" ");
+      timeout?.start(hasSetUp ? scheduler.nowMs : Infinity);
+      hasSetUp = true;
       socket.write(requests.map(encodeRequest).join(""));
     };
     socket.on("data", (chunk: Buffer) => {
-      const text = chunk.toString("latin1");
+      const received = chunk.toString("latin1");
+      const text = timeout?.receive(received, scheduler.nowMs) ?? received;
+      if (text === "") return;
       if (!awaited.startsWith(text)) return violate(JSON.stringify({ sent, text, awaited }));
       awaited = awaited.slice(text.length);
       if (awaited !== "") return;
@@ -146,7 +166,12 @@ export class SimProxy {
       ["CLIENT", "DURABILITY", "disk"],
       ["CLIENT", "CONSISTENCY", "linearizable"],
     ];
-    send([setup, "+OK\r\n".repeat(setup.length)]);
+    // The reply to HELLO differs between nodes, so it is skipped.
+    const [unanswered, notices] = timeout === undefined ? [[], []] : [
+      [["CLIENT", "REPLY", "SKIP"], ["HELLO", "3"]],
+      [["CLIENT", "MAINT_NOTIFICATIONS", "ON"]],
+    ];
+    send([[...unanswered, ...setup, ...notices], "+OK\r\n".repeat(setup.length + notices.length)]);
   }
 
   /** One connection to a node loses its replies, or delivers its requests late, and then breaks. */

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redis/rueidis"
 )
 
@@ -41,6 +42,11 @@ func (w way) startGoRedis() {
 	connect := func(url string) *redis.Client {
 		options := must(redis.ParseURL(url))
 		options.ReadTimeout, options.DialTimeout = w.timeout, w.timeout
+		if w.timeout > 0 {
+			options.MaintNotificationsConfig = &maintnotifications.Config{
+				Mode: maintnotifications.ModeDisabled,
+			}
+		}
 		return redis.NewClient(options)
 	}
 	first, second := connect(w.first), connect(w.second)
