@@ -294,7 +294,7 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   /**
    * Keeps a client that wants notices from timing out, because it would send its request again as a
-   * new one (protocol.md, N1 to N3).
+   * new one (protocol.md, F1 to F3).
    */
   #preventTimeout(nowMs: number): void {
     const link = this.#link;
@@ -822,7 +822,7 @@ export class Relay implements LinkEvents, MemoryHolder {
     this.#input.take(this.#answered);
     this.#waitingSinceMs = this.#options.outside.clock.monotonicMs();
     // Client libraries retry a login or a transaction after a close, but not if an error precedes
-    // the close. A client that wants notices must not retry what may have run (protocol.md, N3).
+    // the close. A client that wants notices must not retry what may have run (protocol.md, F3).
     const mayRetry = this.#state.notices === undefined || !mayHaveRun;
     const isRetried = this.#clientInfo.protocol === "resp" && mayRetry &&
       (next === "close" || isInTransaction) && nodes.clusterId !== "" && !nodes.needsOperator;

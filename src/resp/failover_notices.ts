@@ -15,7 +15,7 @@ const SHARDS = '["1"]';
 
 /**
  * Tells one client that a failover delays its reply, so that the client waits instead of sending
- * its request again (protocol.md, N1 and N2). The methods return the bytes to send, if any.
+ * its request again (protocol.md, F1 and F2). The methods return the bytes to send, if any.
  *
  * FAILING_OVER replaces the client's timeout, even a longer one. So it is renewed for as long as
  * the wait lasts. Each has its own FAILED_OVER, because some clients count the two.

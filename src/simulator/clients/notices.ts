@@ -5,7 +5,7 @@ const RELAXED_TIMEOUT_MS = 10_000;
 const NOTICE = /^>\d\r\n\$\d+\r\n(FAILING_OVER|FAILED_OVER)\r\n(?::\d+\r\n)+\$\d+\r\n.*\r\n/;
 
 /**
- * The timeout of a client with CLIENT MAINT_NOTIFICATIONS (protocol.md, N1 and N2). It must never
+ * The timeout of a client with CLIENT MAINT_NOTIFICATIONS (protocol.md, F1 and F2). It must never
  * expire, the two kinds of notices must alternate, and no reply may come between them.
  */
 export class NotifiedTimeout {
