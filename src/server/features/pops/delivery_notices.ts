@@ -7,7 +7,7 @@ import type { Identity } from "../../../storage/log/types.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
 import type { Leadership } from "../../cluster/role.ts";
 import type { Run } from "../../entries/batch.ts";
-import type { PeerMessages } from "../../peer_link.ts";
+import type { PeerMessages, PeerRun } from "../../peer_link.ts";
 import { DELIVERED_NAME, SEQUENCES_MAX } from "./pop_commands.ts";
 import { decodeRanges, encodeRanges } from "./sequence_ranges.ts";
 
@@ -16,6 +16,8 @@ import { decodeRanges, encodeRanges } from "./sequence_ranges.ts";
  * pops that it has announced, only the last `count` may still be held.
  */
 const NOTICE = "delivered";
+/** `RETURNED, incarnation, range …`: the pops that the receiver has announced before its restart. */
+const RETURNED = "delivered-earlier";
 /** The most pops that are kept for one node. */
 const KEPT_MAX = 10 * SEQUENCES_MAX;
 
@@ -23,7 +25,7 @@ export interface DeliveryNoticesOptions {
   readonly identity: Identity;
   readonly raft: Pick<RaftCore, "configuration">;
   readonly ops: Pick<RedisOperations, "applied">;
-  readonly peers: Pick<PeerMessages, "on" | "send">;
+  readonly peers: Pick<PeerMessages, "on" | "send" | "watch">;
   readonly deliveredFile: Pick<DeliveredFile, "read" | "write">;
   readonly leadership: () => Leadership;
 }
@@ -49,6 +51,8 @@ export class DeliveryNotices {
     this.#options = options;
     const { identity, deliveredFile, peers } = options;
     peers.on(NOTICE, (from, args) => this.#receive(from, args));
+    peers.on(RETURNED, (_from, args) => this.#receiveOwn(args));
+    peers.watch({ connected: (peer) => this.#returnTo(peer), disconnected: () => {} });
     const own = deliveredFile.read(identity);
     if (own === undefined) return;
     this.#noticed.set(identity.nodeId, { ...own, sequences: own.sequences.slice() });
@@ -90,6 +94,24 @@ export class DeliveryNotices {
       this.#noticed.delete(node);
     }
     return true;
+  }
+
+  /** A node that has restarted may be elected, and then drops its own former incarnation. */
+  #returnTo({ nodeId, incarnation }: PeerRun): void {
+    const noticed = this.#noticed.get(nodeId);
+    if (noticed === undefined || noticed.incarnation >= incarnation) return;
+    const args = [RETURNED, `${noticed.incarnation}`].concat(encodeRanges(noticed.sequences));
+    this.#options.peers.send(nodeId, args, "urgent");
+  }
+
+  #receiveOwn([, incarnationText, ...ranges]: readonly Bytes[]): void {
+    const { nodeId } = this.#options.identity;
+    const incarnation = Number(incarnationText);
+    const earlier = this.#noticed.get(nodeId);
+    if (earlier !== undefined && earlier.incarnation > incarnation) return;
+    const sequences = earlier?.incarnation === incarnation ? earlier.sequences : [];
+    decodeRanges(ranges, sequences);
+    this.#noticed.set(nodeId, { incarnation, sequences: [...new Set(sequences)] });
   }
 
   #receive(from: NodeId, [, incarnationText, count, ...ranges]: readonly Bytes[]): void {
