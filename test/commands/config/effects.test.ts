@@ -43,9 +43,8 @@ test("a parameter is read by the server, or is in the table of those without eff
 });
 
 test("each flag of balsa serve is read", () => {
-  const code = sourcesOf("cli/{serve,backups}/*.ts").filter((text) =>
-    !/const DEPENDENT/.test(text)
-  );
+  const code = ["cli/{serve,backups}/*.ts", "cli/tls_files.ts"].flatMap((each) => sourcesOf(each))
+    .filter((text) => !/const DEPENDENT/.test(text));
   const isRead = (name: string) => {
     const read = new RegExp(`settings(\\.${name}\\b|\\["${name}"\\])|\\b${name}\\b.* = settings;`);
     return code.some((text) => read.test(text));
