@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encode, shown, textOf } from "../../console/bytes.ts";
 import { buildConsole } from "../../console/build.ts";
 import { decodeMessagePack } from "../../console/keys/message_pack.ts";
@@ -135,12 +135,12 @@ test("times to live", () => {
   for (const [text, seconds] of Object.entries(cases)) expect(secondsOf(text)).toBe(seconds);
 });
 
-test("any bytes survive a round trip through a field", () => {
+test("any bytes survive a round trip through a field", async () => {
   const pieces = fc.oneof(
     fc.integer({ min: 0, max: 255 }).map((byte) => String.fromCharCode(byte)),
     fc.constantFrom("\\", "\\x41", "\\n", "\r\n", ...["\ufeff", "é", "\x85", "😀"].map(encode)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pieces), fc.boolean(), (parts, isMultiline) => {
       const bytes = parts.join("");
       // What browsers do to the value of a field.
@@ -155,10 +155,10 @@ test("any bytes survive a round trip through a field", () => {
   expect(["\\", "\\q", "\\x4"].map(unescaped)).toEqual([undefined, undefined, undefined]);
 });
 
-test("JSON is formatted without a change of its tokens", () => {
+test("JSON is formatted without a change of its tokens", async () => {
   const json = '{"2":1234567890123456789,"1":[1.0,1E400,{},[]],"1":"\\u00e9 ,\\"\\\\"}';
   expect(compact(indented(json))).toBe(json);
-  fc.assert(fc.property(fc.jsonValue(), (value) => {
+  await fc.assert(fc.property(fc.jsonValue(), (value) => {
     expect(indented(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
   }));
 });

@@ -1,30 +1,24 @@
 import { Buffer } from "node:buffer";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { testSeed } from "../seeds.ts";
 
 /** BALSA_FUZZ_RUNS: the number of cases for each property. A failure prints its seed. */
 const RUNS = Number(process.env.BALSA_FUZZ_RUNS ?? 400);
 
-/** Checks a property for random values. Throws with the smallest value that fails. */
+/** Checks a property for random values. Rejects with the smallest value that fails. */
 export function holds<T>(
   arbitrary: fc.Arbitrary<T>,
-  check: (value: T) => void,
-  runs = RUNS,
-): void {
-  fc.assert(fc.property(arbitrary, (value) => void check(value)), parameters(runs));
-}
-
-export async function holdsAsync<T>(
-  arbitrary: fc.Arbitrary<T>,
-  check: (value: T) => Promise<void>,
+  check: (value: T) => void | Promise<void>,
   runs = RUNS,
 ): Promise<void> {
-  await fc.assert(fc.asyncProperty(arbitrary, check), parameters(runs));
+  return fc.assert(fc.property(arbitrary, async (value) => void await check(value)), seeded(runs));
 }
 
-/** Bun does not print the cause of fast-check's error, so the message must include it. */
-function parameters(numRuns: number) {
-  return { numRuns, seed: testSeed(), includeErrorInReport: true };
+/** The parameters of a run with the tests' seed. */
+export function seeded(numRuns: number) {
+  // Bun does not print the cause of fast-check's error, so the message must include it.
+  const plugins = [fc.defaultReporter({ includeErrorInReport: true })];
+  return { numRuns, seed: testSeed(), noDefaultPlugins: true, plugins };
 }
 
 export const anyBytes = (maxLength = 300): fc.Arbitrary<Buffer> =>

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { Buffer } from "node:buffer";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HeldBody } from "../../src/listeners/http/protocol/request_body.ts";
 import { HttpSyntaxError } from "../../src/listeners/http/protocol/request_headers.ts";
 import { RequestReader } from "../../src/listeners/http/protocol/request_reader.ts";
 import { HttpApp } from "../../src/listeners/http_app.ts";
 import { parseCommand, parsePipeline } from "../../src/listeners/http/json.ts";
 import { fakeExecutor } from "../listeners/http/fake_app.ts";
-import { anyBytes, damaged, holds, holdsAsync } from "./fuzz.ts";
+import { anyBytes, damaged, holds } from "./fuzz.ts";
 
 const BODY_BYTES_MAX = 5000;
 const app = new HttpApp(fakeExecutor({ reason: "" }), {
@@ -23,8 +23,8 @@ const bodies = fc.oneof(
   fc.nat({ max: 9000 }).map((bytes) => Buffer.alloc(bytes, "[1,")),
 );
 
-test("JSON bodies: commands or a problem", () => {
-  holds(bodies, (body) => {
+test("JSON bodies: commands or a problem", async () => {
+  await holds(bodies, (body) => {
     parseCommand(body);
     parsePipeline(body);
   });
@@ -45,7 +45,7 @@ const requests = fc.record({
 });
 
 test("HTTP requests: an answer of JSON or bytes, never an internal error", async () => {
-  await holdsAsync(requests, async ({ method, path, query, body, header, value }) => {
+  await holds(requests, async ({ method, path, query, body, header, value }) => {
     const hasBody = method === "POST" || method === "PUT" || method === "DELETE";
     const response = await app.answer({
       method,
@@ -93,9 +93,9 @@ const REQUESTS = Buffer.from(
     "GET /c HTTP/1.0\r\nConnection: close\r\n\r\n",
 );
 
-test("requests are the same however their bytes come", () => {
+test("requests are the same however their bytes come", async () => {
   const streams = fc.oneof(anyBytes(), damaged(REQUESTS), fc.constant(REQUESTS));
-  holds(fc.tuple(streams, fc.integer({ min: 1, max: 40 })), ([bytes, pieceBytes]) => {
+  await holds(fc.tuple(streams, fc.integer({ min: 1, max: 40 })), ([bytes, pieceBytes]) => {
     expect(requestsIn(bytes, pieceBytes)).toEqual(requestsIn(bytes, Infinity));
   });
 });

@@ -1,12 +1,12 @@
 import { afterAll, expect, test } from "bun:test";
 import { connect } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { viewOf } from "../../src/base/bytes.ts";
 import { encodeHeader, type Frame, FrameInput } from "../../src/listeners/proxied/frames.ts";
 import { MAGIC, TO_NODE } from "../../src/listeners/proxied/wire.ts";
 import { cleanupAll, startBalsa, until } from "../system/harness.ts";
 import { RespClient } from "../system/resp_client.ts";
-import { anyBytes, holds, holdsAsync } from "./fuzz.ts";
+import { anyBytes, holds } from "./fuzz.ts";
 
 afterAll(cleanupAll);
 
@@ -42,8 +42,8 @@ const anyFrame = fc.record({
   payload: fc.oneof(requests, requests, fc.constant(HTTP), anyBytes()),
 });
 
-test("frames are found wherever the chunks are cut", () => {
-  holds(
+test("frames are found wherever the chunks are cut", async () => {
+  await holds(
     fc.tuple(fc.array(anyFrame), fc.integer({ min: 1, max: 300 })),
     ([frames, size]) => {
       const [input, bytes, found] = [
@@ -110,7 +110,7 @@ test("no frames end a node, pass its access control, or leave a client behind", 
     fc.array(anyFrame, { minLength: 5 }),
   );
   let answers = "";
-  await holdsAsync(fc.array(conversation, { minLength: 10, maxLength: 10 }), async (all) => {
+  await holds(fc.array(conversation, { minLength: 10, maxLength: 10 }), async (all) => {
     await Promise.all(all.map(([hellos, frames]) =>
       new Promise((resolve) => {
         const opening = hellos.map((payload, stream) => ({

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromUint8Array, toBuffer } from "../../src/base/bytes.ts";
 import { RdbFileError, RdbFileReader } from "../../src/commands/rdb/file_reader.ts";
 import { RdbFileWriter } from "../../src/commands/rdb/file_writer.ts";
@@ -18,13 +18,13 @@ const file = toBuffer(
     writer.end(),
 );
 
-test("a damaged RDB file ends with an error, and its values can be tried", () => {
+test("a damaged RDB file ends with an error, and its values can be tried", async () => {
   const files = fc.oneof(
     damaged(file),
     damaged(file.subarray(0, 200)),
     anyBytes().map((bytes) => Buffer.concat([toBuffer("REDIS0012"), bytes])),
   );
-  holds(chunked(files), (chunks) => {
+  await holds(chunked(files), (chunks) => {
     const reader = new RdbFileReader();
     let items = 0;
     throwsOnly([RdbFileError], () => {

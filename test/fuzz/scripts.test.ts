@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { SCRIPT_UNITS_MAX } from "../../src/constants.ts";
 import { LuaEngine, withLengthPrefix } from "../../src/scripting/lua_engine.ts";
@@ -62,9 +62,9 @@ function outcomeOf(engine: LuaEngine, [shape, size]: Shape): string {
   return `${kind} ${bytes}`;
 }
 
-test("what a script does depends on none that ran before it", () => {
+test("what a script does depends on none that ran before it", async () => {
   const alone = new Map<string, string>();
-  holds(fc.array(anyShape, { minLength: 2, maxLength: 8 }), (shapes) => {
+  await holds(fc.array(anyShape, { minLength: 2, maxLength: 8 }), (shapes) => {
     const engine = new LuaEngine();
     for (const shape of shapes) {
       const name = String(shape);

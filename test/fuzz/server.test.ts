@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   balsaCommand,
   cleanupAll,
@@ -15,7 +15,7 @@ import {
 } from "../system/harness.ts";
 import { RespClient } from "../system/resp_client.ts";
 import { encodeFrame, FRAME } from "../../src/transport/frame.ts";
-import { anyBytes, damaged, holdsAsync } from "./fuzz.ts";
+import { anyBytes, damaged, holds } from "./fuzz.ts";
 
 const LONG = 180_000;
 const CONNECTIONS = 150;
@@ -58,7 +58,7 @@ test("a server that is sent anything on any port serves on, in as much memory", 
     fc.oneof(texts, http).map((text) => Buffer.from(text, "latin1")),
     frame,
   );
-  await holdsAsync(fc.array(input, { minLength: 6, maxLength: 6 }), async (all) => {
+  await holds(fc.array(input, { minLength: 6, maxLength: 6 }), async (all) => {
     const ports = [server.port, server.httpPort, peerPort];
     await Promise.all(all.map((bytes, i) => send(ports[i % ports.length], bytes)));
   }, CONNECTIONS / 6);
@@ -78,7 +78,7 @@ test("a server whose files are damaged starts, or says in one line why not", asy
   const ends = { started: 0, refused: 0 };
   for (const name of ["state.db", "log.db"]) {
     const whole = readFileSync(join(data, name));
-    await holdsAsync(damaged(whole), async (bytes) => {
+    await holds(damaged(whole), async (bytes) => {
       const copy = join(scratchDirectory(), "data");
       cpSync(data, copy, { recursive: true });
       writeFileSync(join(copy, name), bytes);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeEntries, encodeEntries } from "../../src/storage/log/codec.ts";
 import { openRaftLog } from "../../src/storage/log/raft_log.ts";
 import { SnapshotReceiver } from "../../src/storage/snapshots/receiver.ts";
@@ -11,11 +11,11 @@ import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { SqliteError } from "../../src/storage/sqlite/types.ts";
 import { LogCorruptError, StorageFormatError } from "../../src/storage/errors.ts";
 import { entriesOf, plain, temporaryDirectory } from "../storage/log/fixture.ts";
-import { anyBytes, damaged, holds, holdsAsync, throwsOnly } from "./fuzz.ts";
+import { anyBytes, damaged, holds, throwsOnly } from "./fuzz.ts";
 
 const driver = await loadSqlite();
 
-test("rows of the log: entries, or RangeError", () => {
+test("rows of the log: entries, or RangeError", async () => {
   const row = encodeEntries(entriesOf(1, 8), 0, 8);
   const header = fc.record({
     first: fc.constant(1),
@@ -25,12 +25,12 @@ test("rows of the log: entries, or RangeError", () => {
     commit: fc.constant(0),
     endBytes: fc.constant(0),
   });
-  holds(fc.tuple(fc.oneof(anyBytes(), damaged(row)), header), ([bytes, of]) => {
+  await holds(fc.tuple(fc.oneof(anyBytes(), damaged(row)), header), ([bytes, of]) => {
     throwsOnly([RangeError], () => decodeEntries(bytes, of));
   });
 });
 
-test("a damaged log.db: what was written, or a refusal", () => {
+test("a damaged log.db: what was written, or a refusal", async () => {
   const directory = temporaryDirectory();
   const path = join(directory.path, "log.db");
   const made = openRaftLog(driver, path);
@@ -39,7 +39,7 @@ test("a damaged log.db: what was written, or a refusal", () => {
   made.close();
   const whole = readFileSync(path);
   const written = new Map(entriesOf(1, 200).map((entry) => [entry.index, plain(entry)]));
-  holds(damaged(whole), (bytes) => {
+  await holds(damaged(whole), (bytes) => {
     for (const suffix of ["-wal", "-shm"]) rmSync(path + suffix, { force: true });
     writeFileSync(path, bytes);
     throwsOnly([LogCorruptError, StorageFormatError, SqliteError], () => {
@@ -68,7 +68,7 @@ test("a snapshot that changed on its way is not taken, and leaves nothing", asyn
   copyFileSync(source, copy);
   const info = { index: 5, term: 1, configuration: "", ...hashFile(copy) };
   const taken = join(directory.path, "taken");
-  await holdsAsync(fc.oneof(damaged(whole), anyBytes()), async (bytes) => {
+  await holds(fc.oneof(damaged(whole), anyBytes()), async (bytes) => {
     const receiver = await SnapshotReceiver.open(taken, info);
     let isTaken = true;
     for (let at = 0; at < bytes.length && isTaken; at += 4096) {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Buffer } from "node:buffer";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseChunk, parseOffer, parseState } from "../../src/node/snapshot_transfer/frames.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../src/raft/membership.ts";
 import { decodeMessage, encodeMessage } from "../../src/raft/message.ts";
@@ -62,8 +62,8 @@ function requests(chunks: readonly Buffer[]): { argvs: string[][]; error: string
   return { argvs, error: "", held };
 }
 
-test("RESP requests: the same from any chunks, never more held than came", () => {
-  holds(chunked(respBytes), (chunks) => {
+test("RESP requests: the same from any chunks, never more held than came", async () => {
+  await holds(chunked(respBytes), (chunks) => {
     const { argvs, error, held } = requests(chunks);
     const whole = requests([Buffer.concat(chunks)]);
     expect({ argvs, error }).toEqual({ argvs: whole.argvs, error: whole.error });
@@ -77,8 +77,8 @@ const requestLists = fc.array(
   { minLength: 1, maxLength: 4 },
 );
 
-test("RESP requests: what was sent, wherever it is cut in two", () => {
-  holds(requestLists, (argvs) => {
+test("RESP requests: what was sent, wherever it is cut in two", async () => {
+  await holds(requestLists, (argvs) => {
     const bytes = Buffer.concat(argvs.map((argv) => Buffer.from(encodeCommand(argv), "latin1")));
     for (let at = 0; at <= bytes.length; at++) {
       const found = requests([bytes.subarray(0, at), bytes.subarray(at)]);
@@ -87,8 +87,8 @@ test("RESP requests: what was sent, wherever it is cut in two", () => {
   });
 });
 
-test("RESP replies: a value or ReplyProtocolError", () => {
-  holds(chunked(respBytes), (chunks) => {
+test("RESP replies: a value or ReplyProtocolError", async () => {
+  await holds(chunked(respBytes), (chunks) => {
     throwsOnly([ReplyProtocolError], () => {
       const decoder = new ReplyDecoder();
       for (const chunk of chunks) decoder.decode(chunk.toString("latin1"));
@@ -109,7 +109,7 @@ const frames = fc.oneof(
   }),
 );
 
-test("peer frames: the same from any chunks, or FrameError", () => {
+test("peer frames: the same from any chunks, or FrameError", async () => {
   const read = (chunks: readonly Buffer[]): string => {
     const reader = new FrameReader(1000);
     let text = "";
@@ -123,7 +123,7 @@ test("peer frames: the same from any chunks, or FrameError", () => {
     });
     return text;
   };
-  holds(chunked(frames), (chunks) => {
+  await holds(chunked(frames), (chunks) => {
     expect(read(chunks)).toBe(read([Buffer.concat(chunks)]));
   });
 });
@@ -145,9 +145,9 @@ const MESSAGE: Message = {
   entries: entriesOf(5, 9, 3),
 } as Message;
 
-test("Raft messages and configurations: decoded, or DecodeError", () => {
+test("Raft messages and configurations: decoded, or DecodeError", async () => {
   for (const bytes of [encodeMessage(MESSAGE), encodeConfiguration(CONFIGURATION)]) {
-    holds(fc.oneof(anyBytes(), damaged(bytes)), (input) => {
+    await holds(fc.oneof(anyBytes(), damaged(bytes)), (input) => {
       throwsOnly([DecodeError], () => decodeMessage(input));
       throwsOnly([DecodeError], () => decodeConfiguration(input));
     });
@@ -165,7 +165,7 @@ test("Raft messages that end too early are refused", () => {
   }
 });
 
-test("batches and segments: decoded, or BatchFormatError", () => {
+test("batches and segments: decoded, or BatchFormatError", async () => {
   const commands = [{ db: 0, argv: ["SET", "k", "v"] }, { db: 3, argv: [] }];
   const segment = encodeSegment({ node: 1, incarnation: 2, firstSequence: 3, commands });
   const batch = encodeBatch(1e12, 7, [segment, segment]);
@@ -173,17 +173,17 @@ test("batches and segments: decoded, or BatchFormatError", () => {
     expect(() => decodeBatch(batch.subarray(0, length))).toThrow(BatchFormatError);
   }
   const input = fc.oneof(anyBytes(), damaged(batch), damaged(Buffer.from(segment, "latin1")));
-  holds(input, (bytes) => {
+  await holds(input, (bytes) => {
     throwsOnly([BatchFormatError], () => decodeBatch(bytes));
     throwsOnly([BatchFormatError], () => decodeSegment(bytes));
     throwsOnly([BatchFormatError], () => decodeArguments(bytes));
   });
 });
 
-test("handshakes and snapshot frames: taken or refused", () => {
+test("handshakes and snapshot frames: taken or refused", async () => {
   const json = fc.json().map((text) => Buffer.from(text));
   const nested = fc.nat({ max: 3000 }).map((depth) => Buffer.from("[".repeat(depth)));
-  holds(fc.oneof(anyBytes(), json, nested), (payload) => {
+  await holds(fc.oneof(anyBytes(), json, nested), (payload) => {
     const { parseHello, parseChallenge, parseProof, parseWelcome, parseRefusal } = handshake;
     for (const parse of [parseHello, parseChallenge, parseProof, parseWelcome, parseRefusal]) {
       throwsOnly([handshake.HandshakeError], () => parse(payload));

@@ -1,7 +1,7 @@
 // The rule of backups over random histories: whatever is listed can be restored, and the status is
 // ok only while the latest data can be restored.
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Prng } from "../../../src/base/prng.ts";
 import { STALE_MS } from "../../../src/node/backups/absences.ts";
 import { listBackups } from "../../../src/node/backups/overview.ts";
@@ -10,7 +10,7 @@ import { verify } from "../../../src/node/backups/verify.ts";
 import { listChains } from "../../../src/node/backups/layout.ts";
 import { listedMoments, readBackup } from "../../../src/simulator/invariants/backups.ts";
 import { keyedObjects } from "../../../src/simulator/nodes/backup_store.ts";
-import { testSeed } from "../../seeds.ts";
+import { seeded } from "../../fuzz/fuzz.ts";
 import {
   KEEP_MS,
   LOG_EVERY_MS,
@@ -115,10 +115,10 @@ test(
   "through any faults, what is listed can be restored, and ok means the latest data",
   async () => {
     await fc.assert(
-      fc.asyncProperty(histories([...MILD, ...HARSH]), async ([seed, steps]) => {
+      fc.property(histories([...MILD, ...HARSH]), async ([seed, steps]) => {
         await run(seed, steps);
       }),
-      { numRuns: 25, seed: testSeed(), includeErrorInReport: true, endOnFailure: true },
+      { ...seeded(25), endOnFailure: true },
     );
   },
   300_000,
@@ -126,7 +126,7 @@ test(
 
 test("outages, restarts and elections lose no restore point and leave no garbage", async () => {
   await fc.assert(
-    fc.asyncProperty(histories(MILD), async ([seed, steps]) => {
+    fc.property(histories(MILD), async ([seed, steps]) => {
       const site = await run(seed, steps);
       // The parts that another leader has left are deleted by the second pruning that sees them.
       await site.wait(STALE_MS);
@@ -144,7 +144,7 @@ test("outages, restarts and elections lose no restore point and leave no garbage
         expect(parts).toHaveLength(2 * snapshots.length);
       }
     }),
-    { numRuns: 15, seed: testSeed(), includeErrorInReport: true, endOnFailure: true },
+    { ...seeded(15), endOnFailure: true },
   );
 }, 300_000);
 
