@@ -10,8 +10,8 @@ async function main() {
   const isNode = versions.bun === undefined && versions.deno === undefined;
   if (isNode && /\.ts$/.test(argv[1]) && !features.typescript) {
     console.error(
-      `balsa: Node.js ${versions.node} is too old: the source of Balsa needs Node.js 22.23, ` +
-        '24.15 or newer, Bun or Deno ("npm start" runs it on Bun)',
+      `balsa: Node.js ${versions.node} is too old: the source of Balsa needs Node.js 26 or ` +
+        'newer, Bun or Deno ("npm start" runs it on Bun)',
     );
     process.exit(1);
   }

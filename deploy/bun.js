@@ -1,5 +1,5 @@
 #!/usr/bin/env -S deno run --allow-all
-// Runs the project's own Bun, and installs it if need be. It is JavaScript, for Deno and Node.js 20.
+// Runs the project's own Bun, and installs it if need be. Deno and Node.js can run this file.
 import { spawn, spawnSync } from "node:child_process";
 import { constants } from "node:os";
 import process from "node:process";

@@ -116,7 +116,7 @@ function packageWays(cwd: string): Way[] {
   ways.push({ name: "Deno", command: [...deno, bin], script: deno, cwd });
   const node = process.env.BALSA_NODE ?? "node";
   const version = spawnSync(node, ["--version"], { encoding: "utf8" }).stdout ?? "";
-  if (Number.parseInt(version.slice(1)) >= 22) {
+  if (Number.parseInt(version.slice(1)) >= 26) {
     ways.push({ name: `Node.js ${version.trim()}`, command: [node, bin], script: [node], cwd });
   } else {
     console.log(
@@ -137,7 +137,7 @@ function hasLinked(cwd: string): void {
   if (missing.length > 0) throw new Error(`missing: ${missing.join(", ")}`);
 }
 
-/** The machine's own Node.js may be too old for Balsa, or for its SQLite. */
+/** The machine's own Node.js may be too old for Balsa. */
 function runsWithBunx(cwd: string): void {
   const bun = join(ROOT, "node_modules/.bin/bun");
   const env = {

@@ -19,7 +19,7 @@ export interface Turn {
 const HOW_TO_GET: Readonly<Record<Runtime, string>> = {
   bun: "npm install",
   deno: "npm install",
-  node: "BALSA_NODE=FILE, a Node.js 22 or newer",
+  node: "BALSA_NODE=FILE, a Node.js 26 or newer",
   binary: "./compile.sh",
 };
 

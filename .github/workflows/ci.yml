@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 120
     # The tests expect Debian and root: they mount small disks and create namespaces.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -43,7 +43,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       # Bun would use Apple's SQLite, which is too old.
       - run: brew install sqlite
       - run: npm ci

@@ -1,6 +1,6 @@
 # One node of Balsa. Build it from the top of the repository:
 #   docker build -f deploy/docker/Dockerfile -t balsa .
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
 COPY deploy/deno deploy/deno

@@ -1,6 +1,6 @@
 # deploy/docker/Dockerfile without the instruction that declares /data, which Railway rejects.
 # Attach one of its volumes there.
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
 COPY deploy/deno deploy/deno

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { testWith } from "../machine.ts";
 
 const MAIN = fileURLToPath(new URL("../../cli/main.ts", import.meta.url).href);
-const TOO_OLD = /^balsa: Node\.js [\d.]+ is too old: [^\n]*needs Node\.js 22[^\n]*$/;
+const TOO_OLD = /^balsa: Node\.js [\d.]+ is too old: [^\n]*needs Node\.js 26[^\n]*$/;
 
 /** Returns the output of main.ts when it runs as a script on an old Node.js; "" if it continues. */
 async function said(versions: Record<string, string>, file: string, typescript?: string) {
@@ -29,7 +29,7 @@ test("a Node.js that cannot read the source is reported in one line", async () =
   for (const node of ["18.20.8", "20.20.2", "22.12.0"]) {
     expect(await said({ node }, "/balsa/cli/main.ts")).toMatch(TOO_OLD);
   }
-  expect(await said({ node: "22.23.0" }, "/balsa/cli/main.ts", "strip")).toBe("");
+  expect(await said({ node: "26.0.0" }, "/balsa/cli/main.ts", "strip")).toBe("");
   // The package contains JavaScript without types.
   expect(await said({ node: "22.14.0" }, "/bin/balsa")).toBe("");
   expect(await said({ node: "18.0.0", bun: "1.4.5" }, "/balsa/cli/main.ts")).toBe("");

@@ -29,7 +29,7 @@ export async function dockerfile(): Promise<void> {
     "--prefix",
     `${added}/node`,
     ...channel,
-    "nodejs=24",
+    "nodejs=26",
   ]);
   const project = scratchDirectory();
   await run(["cp", `${ROOT}/package.json`, `${ROOT}/package-lock.json`, project]);
@@ -49,7 +49,7 @@ export async function dockerfile(): Promise<void> {
         `node=$(buildah from --pull-never debian:13-slim)
       cp -a ${added}/. "$(buildah mount "$node")"
       buildah config --env PATH=/node/bin:${BASE_PATH} --env npm_config_offline=true "$node"
-      buildah commit --quiet --rm "$node" node:24-slim
+      buildah commit --quiet --rm "$node" node:26-slim
       file=deploy/docker/Dockerfile
       buildah build --format docker --pull-never --ignorefile $file.dockerignore -f $file \\
         -t balsa --build-arg COMPILE_FLAGS=${flags} .

@@ -179,7 +179,7 @@ let nodeVersion: string | undefined;
 function nodePath(): string | undefined {
   const path = process.env.BALSA_NODE || "node";
   nodeVersion ??= spawnSync(path, ["--version"], { encoding: "utf8" }).stdout ?? "";
-  return Number.parseInt(nodeVersion.slice(1)) >= 22 ? path : undefined;
+  return Number.parseInt(nodeVersion.slice(1)) >= 26 ? path : undefined;
 }
 
 /**

@@ -1,9 +1,7 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { promisify } from "node:util";
-// zlib is imported as a namespace, because zstd needs Node.js 22.15, and a missing named import
-// would keep earlier versions of Node.js from starting.
-import * as zlib from "node:zlib";
+import { constants, gunzip, zstdCompress, zstdDecompress } from "node:zlib";
 import { freeMemory } from "../../base/bytes.ts";
 import { BackupError } from "./copy_file.ts";
 
@@ -39,8 +37,6 @@ const HASH_DIGITS = 32;
 const OUTPUT_BYTES_MIN = 1024;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
-const { constants } = zlib;
-const GZIP = { level: constants.Z_BEST_SPEED, memLevel: constants.Z_MAX_MEMLEVEL };
 /**
  * These parameters give gzip's ratio in at most two thirds of its time. They use a small hash
  * table, longer matches, and steps of several bytes where nothing matches.
@@ -53,15 +49,9 @@ const ZSTD = {
   [constants.ZSTD_c_targetLength]: 4,
 };
 
-const HAS_ZSTD = typeof zlib.zstdCompress === "function";
-const compress = {
-  gzip: promisify(zlib.gzip),
-  zstd: HAS_ZSTD ? promisify(zlib.zstdCompress) : undefined,
-};
-const decompress = {
-  gzip: promisify(zlib.gunzip),
-  zstd: HAS_ZSTD ? promisify(zlib.zstdDecompress) : undefined,
-};
+const compress = promisify(zstdCompress);
+/** Earlier releases also wrote objects with gzip. */
+const decompress = { gzip: promisify(gunzip), zstd: promisify(zstdDecompress) };
 
 /**
  * Compresses objects. With keys of 32 bytes, it encrypts them with AES-256-GCM and the first key,
@@ -74,9 +64,8 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
   const hasKeys = keys.length > 0;
   return {
     async seal(content) {
-      const packing = HAS_ZSTD ? "zstd" : "gzip";
       const packed = await pack(content);
-      const { text } = HEADS.find((h) => h.packing === packing && h.isEncrypted === hasKeys)!;
+      const { text } = HEADS.find((h) => h.packing === "zstd" && h.isEncrypted === hasKeys)!;
       const head = Buffer.from(text);
       if (!hasKeys) return joinAndFree([head, packed]);
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
@@ -100,12 +89,8 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
       if (packed === undefined) {
         throw new KeyError("the key of --backup-key-file is not the one of this backup");
       }
-      const unpack = decompress[head.packing];
-      if (unpack === undefined) {
-        throw new BackupError("it is compressed with zstd, which Node.js has since 22.15");
-      }
       try {
-        return await unpack(packed, { maxOutputLength: CONTENT_BYTES_MAX });
+        return await decompress[head.packing](packed, { maxOutputLength: CONTENT_BYTES_MAX });
       } catch (cause) {
         throw new BackupError("an object is damaged", { cause });
       }
@@ -119,14 +104,11 @@ function joinAndFree(parts: readonly Uint8Array[]): Uint8Array {
   return joined;
 }
 
-/** Compresses with zstd, or with gzip if the runtime has no zstd. */
-async function pack(content: Uint8Array): ReturnType<typeof compress.gzip> {
+function pack(content: Uint8Array): ReturnType<typeof compress> {
   // Large output chunks mean few calls to the compression thread.
   const expectedBytes = Math.ceil(content.length / 4);
   const chunkSize = Math.min(OUTPUT_BYTES_MAX, Math.max(OUTPUT_BYTES_MIN, expectedBytes));
-  return compress.zstd === undefined
-    ? await compress.gzip(content, { ...GZIP, chunkSize })
-    : await compress.zstd(content, { params: ZSTD, chunkSize });
+  return compress(content, { params: ZSTD, chunkSize });
 }
 
 function headOf(bytes: Uint8Array): typeof HEADS[number] | undefined {

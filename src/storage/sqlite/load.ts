@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import process from "node:process";
 import { errnoOf, messageOf } from "../../base/errors.ts";
 import { testSwitch } from "../../base/test_switch.ts";
-import { nodeVersionProblem } from "../../runtime/node_version.ts";
 import { isSqliteNewEnough, SQLITE_VERSION_MIN } from "../../runtime/sqlite_version.ts";
 import { type NativeDatabase, openNative } from "./native.ts";
 import type { SqliteDriver, SqliteDriverName } from "./types.ts";
@@ -120,9 +119,6 @@ type BetterSqlite3Class = new (
 ) => NativeDatabase;
 
 async function loadBetterSqlite3(): Promise<SqliteDriver> {
-  // On an older Node.js, loading the add-on kills the process.
-  const problem = nodeVersionProblem(process.versions);
-  if (problem !== undefined) throw new Error(problem);
   // Not a literal: compiled binaries use their runtime's built-in SQLite, and a bundler would
   // otherwise include the native files of eight platforms.
   const specifier = ["better", "sqlite3"].join("-");
@@ -168,8 +164,7 @@ async function importDriver(specifier: string): Promise<unknown> {
     const reason = messageOf(error).split("\n")[0];
     const isNode = !("Bun" in globalThis) && !("Deno" in globalThis);
     const hint = isNode && errnoOf(error) === "ERR_MODULE_NOT_FOUND"
-      ? `Node.js ${process.versions.node} has no SQLite of ${SQLITE_VERSION_MIN} or newer: ` +
-        `update it (22.23 and 24.15 have one), or run "npm install ${specifier}" beside Balsa`
+      ? `it is not installed. Run "npm install ${specifier}" beside Balsa`
       : reason;
     throw new Error(`Cannot load ${specifier}: ${hint}`, { cause: error });
   }

@@ -107,7 +107,7 @@ class Statement implements SqlStatement {
 
   run(...params: SqlValue[]): number {
     try {
-      return this.#raw.run(...bindable(params)).changes as number;
+      return this.#raw.run(...params).changes as number;
     } catch (error) {
       throw toSqliteError(error, this.#path);
     }
@@ -115,7 +115,7 @@ class Statement implements SqlStatement {
 
   get(...params: SqlValue[]): SqlRow | undefined {
     try {
-      const found = this.#raw.get(...bindable(params));
+      const found = this.#raw.get(...params);
       return found === undefined || found === null ? undefined : this.#rowOf(found);
     } catch (error) {
       throw toSqliteError(error, this.#path);
@@ -124,7 +124,7 @@ class Statement implements SqlStatement {
 
   all(...params: SqlValue[]): SqlRow[] {
     try {
-      return (this.#raw.all(...bindable(params)) as unknown[]).map((row) => this.#rowOf(row));
+      return (this.#raw.all(...params) as unknown[]).map((row) => this.#rowOf(row));
     } catch (error) {
       throw toSqliteError(error, this.#path);
     }
@@ -132,25 +132,10 @@ class Statement implements SqlStatement {
 
   *iterate(...params: SqlValue[]): IterableIterator<SqlRow> {
     try {
-      const rows = this.#raw.iterate(...bindable(params)) as Iterable<unknown>;
+      const rows = this.#raw.iterate(...params) as Iterable<unknown>;
       for (const row of rows) yield this.#rowOf(row);
     } catch (error) {
       throw toSqliteError(error, this.#path);
     }
   }
-}
-
-/** An empty view of a buffer that has allocated memory. */
-const NO_BYTES = new Uint8Array(new ArrayBuffer(1), 0, 0);
-
-/**
- * Replaces empty byte arrays, because Node.js 22 binds them as NULL if they have no allocated
- * memory. That is the case for arrays received from another thread.
- */
-function bindable(params: SqlValue[]): SqlValue[] {
-  for (let at = 0; at < params.length; at++) {
-    const value = params[at];
-    if (value instanceof Uint8Array && value.length === 0) params[at] = NO_BYTES;
-  }
-  return params;
 }

@@ -35,7 +35,7 @@ static Connection pool[POOL];
 static struct pollfd polled[POOL];
 static long sent, answered;
 
-static double seconds(void) {
+static double seconds() {
   struct timespec now;
   clock_gettime(CLOCK_MONOTONIC, &now);
   return now.tv_sec + now.tv_nsec * 1e-9;
@@ -63,7 +63,7 @@ static void send_one(double due_s, long keys) {
   char line[2 * VALUE_BYTES], body[3 * VALUE_BYTES], message[4 * VALUE_BYTES];
   requests[sent] = (Request){.due_s = due_s, .kind = compose(line, keys)};
   int words = 0, length = 0, at = 0;
-  for (char *word = strtok(line, " "); word != NULL; word = strtok(NULL, " "), words++)
+  for (char *word = strtok(line, " "); word != nullptr; word = strtok(nullptr, " "), words++)
     length += sprintf(body + length, "$%zu\r\n%s\r\n", strlen(word), word);
   length = sprintf(message, "*%d\r\n%s", words, body);
   for (int other = 1; other < POOL; other++)
@@ -93,7 +93,7 @@ static void receive(double until_s) {
   static char bytes[1 << 16];
   double wait_s = fmax(0, until_s - seconds());
   struct timespec timeout = {wait_s, (wait_s - floor(wait_s)) * 1e9};
-  ppoll(polled, POOL, &timeout, NULL);
+  ppoll(polled, POOL, &timeout, nullptr);
   for (int at = 0; at < POOL; at++) {
     if (polled[at].revents == 0) continue;
     long count = read(polled[at].fd, bytes, sizeof bytes);

@@ -28,7 +28,7 @@ static struct queue queues[HOSTS_MAX * HOSTS_MAX];
 static struct pollfd files[HOSTS_MAX + 1];
 static int hosts;
 
-static double now_ms(void) {
+static double now_ms() {
   struct timespec time;
   clock_gettime(CLOCK_MONOTONIC, &time);
   return time.tv_sec * 1e3 + time.tv_nsec / 1e6;
@@ -55,7 +55,7 @@ static int enqueue(int from, struct packet *packet) {
   if (drand48() < link->loss || queue->free_ms - now > link->queue_ms) return 0;
   queue->free_ms += packet->size / link->bytes_per_ms;
   packet->due_ms = queue->free_ms + link->delay_ms;
-  packet->next = NULL;
+  packet->next = nullptr;
   if (queue->first) queue->last->next = packet;
   else queue->first = packet;
   queue->last = packet;
@@ -73,7 +73,7 @@ static void receive(int from) {
 }
 
 // Delivers the packets that are due, and returns the time until the next one.
-static double deliver(void) {
+static double deliver() {
   double now = now_ms(), wait_ms = 999;
   for (int i = 0; i < hosts * hosts; i++) {
     struct packet *packet;
@@ -91,7 +91,7 @@ int main(int count, char **words) {
   hosts = count == 3 ? atoi(words[2]) : 0;
   if (hosts < 1 || hosts > HOSTS_MAX) errx(2, "usage: relay LINKS HOSTS, up to %d", HOSTS_MAX);
   size_t size = sizeof(struct link) * hosts * hosts;
-  links = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, open(words[1], O_RDWR), 0);
+  links = mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED, open(words[1], O_RDWR), 0);
   if (links == MAP_FAILED) err(1, "cannot map %s", words[1]);
   srand48(getpid());
   for (int host = 0; host < hosts; host++) create_host(host);
@@ -99,7 +99,7 @@ int main(int count, char **words) {
   fflush(stdout);
   files[hosts] = (struct pollfd){ .fd = STDIN_FILENO, .events = POLLIN };
   while (!files[hosts].revents) {
-    ppoll(files, hosts + 1, &(struct timespec){ .tv_nsec = deliver() * 1e6 }, NULL);
+    ppoll(files, hosts + 1, &(struct timespec){ .tv_nsec = deliver() * 1e6 }, nullptr);
     for (int host = 0; host < hosts; host++) if (files[host].revents) receive(host);
   }
 }

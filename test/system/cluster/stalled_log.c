@@ -12,7 +12,7 @@ static void stall(int fd) {
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
   if (readlink(link, path, sizeof path - 16) < 0) return;
   char *name = strrchr(path, '/');
-  if (name == NULL || strncmp(name, "/log", 4) != 0) return;
+  if (name == nullptr || strncmp(name, "/log", 4) != 0) return;
   strcpy(name, "/stall");
   if (access(path, F_OK) != 0) return;
   strcpy(name, "/stalled");

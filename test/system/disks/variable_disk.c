@@ -14,10 +14,10 @@ enum { READ_DELAY, SYNC_DELAY, POLL_MS = 20 };
 static volatile int *delays_ms;
 static const char *disk_path;
 
-__attribute__((constructor)) static void map_delays(void) {
+[[gnu::constructor]] static void map_delays() {
   int file = open(getenv("DISK_DELAYS"), O_RDONLY);
   disk_path = strdup(getenv("DISK_PATH"));
-  delays_ms = mmap(NULL, 2 * sizeof(int), PROT_READ, MAP_SHARED, file, 0);
+  delays_ms = mmap(nullptr, 2 * sizeof(int), PROT_READ, MAP_SHARED, file, 0);
   close(file);
   if (delays_ms != MAP_FAILED) return;
   perror("variable_disk.c: mmap");
@@ -25,7 +25,7 @@ __attribute__((constructor)) static void map_delays(void) {
 }
 
 static void delay(int fd, int kind) {
-  if (delays_ms == NULL || delays_ms[kind] == 0) return;
+  if (delays_ms == nullptr || delays_ms[kind] == 0) return;
   char link[32], path[4096] = {0};
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
   if (readlink(link, path, sizeof path - 1) < 0 || strstr(path, disk_path) != path) return;
