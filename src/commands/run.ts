@@ -1,5 +1,5 @@
 import type { Bytes } from "../base/bytes.ts";
-import type { Reply } from "../resp/reply.ts";
+import type { ErrorReply, Reply } from "../resp/reply.ts";
 import { STATE_VERSION_NEWEST } from "../state_versions.ts";
 import { type DataCommand, isRefusedAtReplica, READ_ONLY } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
@@ -8,16 +8,15 @@ import { commandAt } from "./since.ts";
 import { runMetered } from "./tenants/metered.ts";
 
 /**
- * Runs a client's command from the log. The cluster may have become a replica of a Redis server
- * after the client's node admitted the command, so the read-only check is repeated here.
+ * The error for a client's logged write if the cluster is a replica of a Redis server. Admission
+ * checks this too, but the cluster may have become a replica since then.
  */
-export function runClientCommand(
+export function refusalAtReplica(
   context: DataContext,
   command: DataCommand,
   argv: readonly Bytes[],
-): Reply {
-  if (context.isReplica && isRefusedAtReplica(command, argv)) return READ_ONLY;
-  return runCommand(context, command, argv);
+): ErrorReply | undefined {
+  return context.isReplica && isRefusedAtReplica(command, argv) ? READ_ONLY : undefined;
 }
 
 /** Runs a data command. Meters a tenant's work, and reports the effects for Redis replicas. */

@@ -190,6 +190,7 @@ export class RaftGroup {
     const prng = new Prng(options.seed);
 
     // Each part is built from the parts before it.
+    this.driver = new RaftDriver(raft, log, this.#raftEvents(), clock, loopTime, options.localDisk);
     this.lostWrites = new LostWritesRecords(metadata.settings, this.runStep);
     this.disk = buildDisk(this, options);
     this.levels = new DefaultLevels(config, metadata);
@@ -225,7 +226,6 @@ export class RaftGroup {
     this.replicas = new Replicas({ ...options, runStep: this.runStep, logTimeMs });
     this.#machine = buildMachine(this, options);
     this.reads = buildReads(this, options, prng, this.#machine);
-    this.driver = new RaftDriver(raft, log, this.#raftEvents(), clock, loopTime, options.localDisk);
     this.peers = new GroupPeers(this, digests, options);
     log.onWritten = schedule;
 
@@ -241,7 +241,6 @@ export class RaftGroup {
 
   #raftEvents(): RaftEvents {
     const { ops, link, snapshots } = this.#options;
-    const { reads } = this;
     return {
       committed: (entries) => {
         ops.readTogether(() => {
@@ -251,8 +250,8 @@ export class RaftGroup {
         return isPaused ? ops.applied.index : undefined;
       },
       send: (messages) => link.send(messages),
-      readable: (id, index) => reads.onIndexConfirmed(id, index),
-      unreadable: (id) => reads.onIndexFailed(id),
+      readable: (id, index) => this.reads.onIndexConfirmed(id, index),
+      unreadable: (id) => this.reads.onIndexFailed(id),
       roleChanged: (change) => this.#roleChanged(change),
       snapshotsNeeded: (peers) => snapshots?.needed(peers),
       install: (snapshot) => snapshots?.install(snapshot),

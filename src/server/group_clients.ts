@@ -122,11 +122,12 @@ export class GroupClients {
   }
 
   /** A command has made its changes. `session` is undefined if its client is on another node. */
-  commandApplied(session: Session | undefined): void {
+  readonly commandApplied = (session: Session | undefined): void => {
     const { throttle, share } = this.#loop.server.admission;
+    this.#loop.group.writes.large.onOtherApplied();
     throttle.chargeLastCommand(session);
     share.recordActivity(session);
-  }
+  };
 
   /** The node has applied entries with a total size of `bytes`. */
   entriesApplied(bytes: number): void {

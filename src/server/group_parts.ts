@@ -34,7 +34,7 @@ export function buildMemoryDurability(
 ): MemoryDurability {
   return new MemoryDurability({
     ...options,
-    driver: () => group.driver,
+    driver: group.driver,
     onDurable: () => options.deadlines.noteActivity(),
   });
 }
@@ -56,11 +56,12 @@ export function buildAbsence(group: RaftGroup, options: RaftGroupOptions): Absen
 
 export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: Prng): Writes {
   const { identity, metadata, scheduler, clients, unwritten } = options;
-  const { disk, memoryDurability } = group;
+  const { driver, disk, memoryDurability } = group;
   return new Writes({
     ...options,
     prng,
     notices: new ForwardNotices(options.peers),
+    driver,
     memoryDurability,
     memoryBytes: () => group.commandLimit.bytes,
     turns: new PieceTurns({
@@ -69,10 +70,8 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     }),
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
-    advance: () => group.driver.advance(),
     mustWithdraw: (pending) => group.absence.mustWithdraw(pending) && group.hasOtherNodes,
     isAtLeastOnce: (db) => group.popDelivery(tenantOf(db)) === "at-least-once",
-    isLogSlow: () => group.driver.isLogSlow,
     defersExpiry: (timeMs, segments) => group.coldExpiry.defersExpiry(timeMs, segments),
     hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
     isThrottled: () =>
@@ -131,10 +130,7 @@ export function buildMachine(group: RaftGroup, options: RaftGroupOptions): State
     onTenantWrite: (tenant) => dataLimits.watch(tenant),
     onDeferred: (isOwn) => writes.onDeferred(isOwn),
     settle: (sequence) => writes.settle(sequence),
-    onCommandApplied: (session) => {
-      writes.large.onOtherApplied();
-      clients.commandApplied(session);
-    },
+    onCommandApplied: clients.commandApplied,
     monotonicMs: stopwatchOf(clock),
   }, { log: raft, logger });
 }

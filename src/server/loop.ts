@@ -40,8 +40,8 @@ export class Loop {
     assert(identity !== undefined, "a node that runs has an identity");
     this.#clock = clock;
     const scheduler = new TurnScheduler(options, {
-      runGroup: () => this.#runGroup(),
-      serveClients: () => this.#serveClients(),
+      runGroup: this.#runGroup,
+      serveClients: this.#serveClients,
     });
     const replay = new ReplayState();
     const touches = new Touches(metadata.changes.recorder, replay);
@@ -134,14 +134,14 @@ export class Loop {
   }
 
   /** Sends the commands that were gathered in a turn, and applies what is committed. */
-  #runGroup(): void {
+  readonly #runGroup = (): void => {
     this.connections.answers.resetTurnClock();
     this.#turnStartMs = this.#clock.monotonicMs();
     this.group.endTurn(this.#turnStartMs);
-  }
+  };
 
   /** Sends the output of a turn, and resumes the clients that have waited for it. */
-  #serveClients(): void {
+  readonly #serveClients = (): void => {
     const { answers, tracking, pops } = this.connections;
     const startMs = this.#turnStartMs ?? this.#clock.monotonicMs();
     this.#turnStartMs = undefined;
@@ -160,5 +160,5 @@ export class Loop {
     this.group.loopTime.endIteration();
     // Discard the cached time, because the next command may come much later.
     answers.resetTurnClock();
-  }
+  };
 }

@@ -172,10 +172,12 @@ export class Server {
     if (command instanceof ErrorReply) {
       return this.answers.rejectUnresolved(session, request, command);
     }
-    const prepared = command.path === "write"
-      ? command.prepare?.(request, this.#options.node(), session)
-      : undefined;
-    return this.executeInternal(session, command, withNodeLimits(command, prepared || request));
+    let argv = request;
+    if (command.path === "write") {
+      argv = command.prepare?.(request, this.#options.node(), session) || request;
+      if (command.usesNodeLimits) argv = withNodeLimits(argv);
+    }
+    return this.executeInternal(session, command, argv);
   }
 
   /** The command that `execute` would run for these arguments; undefined if there is none. */

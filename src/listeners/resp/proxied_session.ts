@@ -112,7 +112,7 @@ export class ProxiedSession extends RespSession {
     return this.#tunnel.attempt.isRestoring;
   }
 
-  protected override execute(argv: readonly Bytes[]): boolean {
+  protected override executeProxied(argv: readonly Bytes[]): boolean {
     this.#hasHeldRequest = true;
     this.#settleIfIdle();
     // A request could change the subscriptions for which messages are about to be replayed.
@@ -144,7 +144,7 @@ export class ProxiedSession extends RespSession {
     // The input up to `hello.kept` only restores the state, so only local commands may run there.
     const isTaken = end <= hello.kept
       ? this.#restoreTimeline(argv) || this.#restoreWatches(argv) ||
-        (command?.path === "local" && super.execute(argv))
+        (command?.path === "local" && this.#server.execute(this, argv, /* takesNewNames */ true))
       : attempt.execute(this, resumedArgv, end, /* takesNewNames */ true);
     if (!isTaken) {
       if (startsChange) this.#changingRequest = undefined;

@@ -396,10 +396,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.close(now);
   }
 
-  /** Runs a request. Returns false if it must wait. */
-  protected execute(argv: readonly Bytes[]): boolean {
-    return this.#server.execute(this, argv, /* takesNewNames */ true);
-  }
+  /** Replaces `Server.execute` for a proxy's client. Returns false if the request must wait. */
+  protected executeProxied?(argv: readonly Bytes[]): boolean;
 
   /** The size of all output so far, sent or not. */
   protected get outputBytes(): number {
@@ -423,7 +421,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       input.heldRequest = undefined;
       const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
         ? this.#server.answers.rejectUnresolved(this, argv, unknownCommand(argv))
-        : this.execute(argv);
+        : this.executeProxied?.(argv) ?? this.#server.execute(this, argv, /* takesNewNames */ true);
       if (!isTaken) {
         input.hold(argv);
         break;

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { joinedIn } from "../../base/joined_bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
-import { runClientCommand } from "../../commands/run.ts";
+import { refusalAtReplica, runCommand } from "../../commands/run.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
@@ -159,7 +159,7 @@ export class CommandRunner {
     const { ops, metadata, context, refusals } = this.#parts;
     const { touchCount } = metadata.changes.recorder;
     try {
-      const reply = runClientCommand(context, command, argv);
+      const reply = refusalAtReplica(context, command, argv) ?? runCommand(context, command, argv);
       if (ops.work.isCalibrated) metadata.search.chargeWrite();
       return reply;
     } catch (error) {

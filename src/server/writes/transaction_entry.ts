@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { runClientCommand } from "../../commands/run.ts";
+import { refusalAtReplica, runCommand } from "../../commands/run.ts";
 import { TRANSACTION_REPLIES_BYTES_MAX } from "../../constants.ts";
 import { err, ErrorReply, NIL_ARRAY, type Reply, TransactionReply } from "../../resp/reply.ts";
 import { encodedBytes } from "../../resp/reply_slices.ts";
@@ -108,7 +108,8 @@ export class WrittenReplies {
   run(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
     const isFull = context.version >= SINCE.workLimits &&
       this.#bytes > TRANSACTION_REPLIES_BYTES_MAX;
-    const reply = isFull ? REPLIES_TOO_LONG : runClientCommand(context, command, argv);
+    const refusal = isFull ? REPLIES_TOO_LONG : refusalAtReplica(context, command, argv);
+    const reply = refusal ?? runCommand(context, command, argv);
     this.#bytes += encodedBytes(reply, /* protocol */ 2);
     this.all.push(reply);
     return reply;

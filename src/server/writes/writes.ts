@@ -36,9 +36,8 @@ import type { MemoryDurability } from "../cluster/memory_durability.ts";
 import type { ForwardNotices } from "./forward_notices.ts";
 import { Gathering } from "./gathering.ts";
 
-export interface WritesOptions extends Pick<RaftDriver, "advance"> {
-  /** Whether fsyncs of the log are slow. */
-  readonly isLogSlow: () => boolean;
+export interface WritesOptions {
+  readonly driver: Pick<RaftDriver, "advance" | "isLogSlow">;
   readonly memoryDurability: Pick<MemoryDurability, "beforeMemoryEntry">;
   readonly raft: RaftCore;
   readonly ops: RedisOperations;
@@ -257,8 +256,9 @@ export class Writes {
     this.#gathering.onWrite(session.writeHabit, pending.startMs);
     // A connection's later commands queue behind its large command, even logged reads.
     session.addLoggedBytes(bytes, this.large.isLarge(bytes));
-    if (!session.largeInProgress) return this.#push(pending);
-    this.large.push(pending);
+    if (session.largeInProgress) return this.large.push(pending);
+    this.#restartTimersIfEmpty();
+    this.outbox.push(pending);
   }
 
   /** Withdraws (cancels) the commands whose clients may have disconnected. Returns their number. */
@@ -343,9 +343,7 @@ export class Writes {
     if (this.#socketRead === "done") return this.#options.schedule();
     if (this.#mustResend) this.resend();
     if (!this.hasUnsent && this.#forwarded.length === 0) return;
-    if (this.outbox.length === 0 && !this.large.isEmpty) {
-      this.#progressAtMs = this.#appliedAtMs = this.#options.clock.monotonicMs();
-    }
+    if (!this.large.isEmpty) this.#restartTimersIfEmpty();
     this.large.feed(/* isOnlyVoter */ !this.#options.raft.hasOtherVoters);
     const { isLeader, leader, term } = this.#options.leadership();
     if (isLeader) return this.#propose();
@@ -390,16 +388,15 @@ export class Writes {
 
   /** Queues an internal command that concerns blocked commands. No client waits for its reply. */
   enqueue(pending: Pending): void {
-    this.#push(pending);
+    this.#restartTimersIfEmpty();
+    this.outbox.push(pending);
     this.#options.schedule();
   }
 
-  #push(pending: Pending): void {
-    // Restart the progress timers, so that idle time does not count as a lack of progress.
-    if (this.outbox.length === 0) {
-      this.#progressAtMs = this.#appliedAtMs = this.#options.clock.monotonicMs();
-    }
-    this.outbox.push(pending);
+  /** Call before adding to the outbox, so that idle time does not count as a lack of progress. */
+  #restartTimersIfEmpty(): void {
+    if (this.outbox.length > 0) return;
+    this.#progressAtMs = this.#appliedAtMs = this.#options.clock.monotonicMs();
   }
 
   /**
@@ -606,7 +603,7 @@ export class Writes {
    * forwarded segments. If the Raft core refuses an entry, its commands return to their queues.
    */
   #propose(): void {
-    const { raft, identity, time, advance, isThrottled } = this.#options;
+    const { raft, identity, time, driver, isThrottled } = this.#options;
     if (isThrottled() || !time.isKnown || this.#isGathering()) return;
     while (this.outbox.hasUnsent || this.#forwarded.length > 0) {
       if (raft.uncommitted >= ENTRIES_IN_FLIGHT_MAX) return;
@@ -633,17 +630,17 @@ export class Writes {
         for (const { bytes } of forwarded) this.#forwardedBytes += bytes.length;
         return;
       }
-      advance();
+      driver.advance();
       if (!this.#options.leadership().isLeader) return;
     }
   }
 
   /** Whether to wait for more commands, because an entry costs a round trip or a slow fsync. */
   #isGathering(): boolean {
-    const { raft, isLogSlow } = this.#options;
+    const { raft, driver } = this.#options;
     if (this.#forwarded.length > 0) return false;
     if (!raft.hasOtherVoters) {
-      if (!isLogSlow() || this.outbox.unsentLength > FEW_COMMANDS || !this.large.isEmpty) {
+      if (!driver.isLogSlow || this.outbox.unsentLength > FEW_COMMANDS || !this.large.isEmpty) {
         return false;
       }
       // Wait for the previous entry. Otherwise looping clients split into two groups, and each

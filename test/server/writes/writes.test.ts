@@ -18,7 +18,7 @@ let proposed: Uint8Array[];
 let writes: Writes;
 let onPropose: (local: unknown) => void;
 let turns: number;
-let isLogSlow: boolean;
+let driver: { isLogSlow: boolean; advance(): void };
 let isThrottled: boolean;
 let voters: number[];
 let raft: Partial<RaftCore>;
@@ -33,7 +33,8 @@ beforeEach(() => {
   proposed = [];
   onPropose = () => {};
   turns = 0;
-  isThrottled = isLogSlow = false;
+  isThrottled = false;
+  driver = { isLogSlow: false, advance() {} };
   voters = [1];
   ops = new ModelRedisOperations();
   ops.setApplied({ ...ops.applied, term: leadership.term, version: STATE_VERSION_NEWEST });
@@ -66,8 +67,7 @@ function start(logClock: typeof time): void {
     notices: new ForwardNotices({ on() {}, send: () => true }),
     identity: { clusterId: "", nodeId: 1, incarnation: 3, runs: [] },
     leadership: () => leadership,
-    advance: () => {},
-    isLogSlow: () => isLogSlow,
+    driver,
     defersExpiry: () => false,
     isThrottled: () => isThrottled,
     hasSpaceFor: () => true,
@@ -388,7 +388,7 @@ test("a follower forwards nothing while the data are outdated", () => {
 
 test("on a slow disk, a small batch waits for the previous entry, and a large one does not", () => {
   leadership = { isLeader: true, term: 5, leader: 1 };
-  isLogSlow = true;
+  driver.isLogSlow = true;
   onPropose = () => Object.assign(raft, { uncommitted: 1 });
   for (const name of "abc") write(name);
   expect(proposed.length).toBe(1);
