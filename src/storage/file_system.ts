@@ -41,12 +41,8 @@ function unitOf(path: string, { type, bsize, frsize }: BlockCounts): number {
   if (frsize && frsize !== bsize) return frsize;
   if (bsize <= USUAL_BLOCK_BYTES || process.platform !== "linux") return bsize;
   const key = `${bsize} ${path}`;
-  let bytes = unitBytesCache.get(key);
-  if (bytes === undefined) {
-    bytes = askUnitBytes(path) || (type === FUSE_TYPE ? USUAL_BLOCK_BYTES : bsize);
-    unitBytesCache.set(key, bytes);
-  }
-  return bytes;
+  const fallbackBytes = type === FUSE_TYPE ? USUAL_BLOCK_BYTES : bsize;
+  return unitBytesCache.getOrInsertComputed(key, () => askUnitBytes(path) || fallbackBytes);
 }
 
 /** Gets `frsize` from the program `stat`. 0 if it cannot run, as in a minimal container. */

@@ -154,6 +154,7 @@ export class Cache {
     return this.#slabs.usedBytes + this.#attachedBytes - this.heldBytes;
   }
 
+  /** The unflushed values in the spill file. `dirtyBytes` and `frozenBytes` omit them. */
   get spilledBytes(): number {
     return this.#options.spill?.bytes ?? 0;
   }

@@ -65,12 +65,8 @@ export class CheckedTable {
   }
 
   #selectStatement(clauses: string): SqlStatement {
-    let statement = this.#selects.get(clauses);
-    if (statement === undefined) {
-      statement = this.#sql.prepare(`SELECT ${this.columns} FROM ${this.name} ${clauses}`);
-      this.#selects.set(clauses, statement);
-    }
-    return statement;
+    const prepare = () => this.#sql.prepare(`SELECT ${this.columns} FROM ${this.name} ${clauses}`);
+    return this.#selects.getOrInsertComputed(clauses, prepare);
   }
 
   /** The values of a whole row in the order of the columns, without its checksum. */

@@ -20,7 +20,7 @@ export class LeafFinder implements MemberFinder {
   /** The leaf has all members whose hashes are strictly between these bounds. */
   #lowHash = Infinity;
   #highHash = -Infinity;
-  /** `Cache.moves` when the leaf was opened. */
+  /** `Cache.moves` when the leaf was opened. A later move may have made `#leaf` invalid. */
   #moves = 0;
 
   constructor(tree: PagedValue) {
@@ -43,9 +43,9 @@ export class LeafFinder implements MemberFinder {
     const leaf = this.#leaf;
     const count = this.#count;
     // Start again at the leaf's first member if the hash is not beyond the last search.
-    const from = this.#next > 0 && leaf.key(this.#next - 1) >= hash ? 0 : this.#next;
-    let index = this.#next = leaf.skipKeysBelow(hash, from, count);
-    for (; index < count && leaf.key(index) === hash; index++) {
+    const goesBack = this.#next > 0 && leaf.key(this.#next - 1) >= hash;
+    this.#next = leaf.skipKeysBelow(hash, goesBack ? 0 : this.#next, count);
+    for (let index = this.#next; index < count && leaf.key(index) === hash; index++) {
       if (leaf.compareName(index, source, start, end) === 0) return index;
     }
     return -1;

@@ -115,9 +115,8 @@ function walCheckpoint(sql: SqlDatabase, mode: "NOOP" | "PASSIVE" | "TRUNCATE"):
 const STATEMENTS = new WeakMap<SqlDatabase, Map<string, SqlStatement>>();
 
 function getRow(sql: SqlDatabase, text: string): SqlRow {
-  const statements = STATEMENTS.get(sql) ?? new Map<string, SqlStatement>();
-  const statement = statements.get(text) ?? sql.prepare(text);
-  STATEMENTS.set(sql, statements.set(text, statement));
+  const statements = STATEMENTS.getOrInsertComputed(sql, () => new Map());
+  const statement = statements.getOrInsertComputed(text, () => sql.prepare(text));
   return statement.all()[0] ?? {};
 }
 

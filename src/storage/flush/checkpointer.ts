@@ -50,16 +50,15 @@ const WORKER_IDLE_MS = FLUSH_LIMITS.flushAgeMs + 5000;
 /** Paced syncing starts when the worker writes this much between two checkpoints. */
 const PACED_BYTES_MIN = 24 * 1024 * 1024;
 
-/** The worker's answer to "checkpoint" and "close". */
-export interface CheckpointResult {
-  /** Set in the answer to "close". */
-  readonly isClosed?: boolean;
-  /** The size of the -wal file, if a reader has kept the checkpoint from finishing. */
-  readonly blockedWalBytes?: number;
-  /** The error, if one occurred. */
-  readonly code?: string;
-  readonly message?: string;
-}
+/** The worker's answer to the message "checkpoint". */
+export type CheckpointResult =
+  | { readonly kind: "complete" }
+  /** A reader has kept the checkpoint from finishing. `walBytes` is the size of the -wal file. */
+  | { readonly kind: "blocked"; readonly walBytes: number }
+  | { readonly kind: "failed"; readonly code: string; readonly message: string };
+
+/** The worker answers the message "close" with "closed". */
+export type WorkerAnswer = CheckpointResult | { readonly kind: "closed" };
 
 /** The data that the worker starts with. */
 export interface StateWorkerData {
@@ -116,8 +115,9 @@ export class WorkerCheckpointer implements Checkpointer {
   readonly #driver: SqliteDriverName;
   #worker: Worker | undefined;
   /** Resolves when all workers that were stopped for being idle have closed the file. */
-  #idleClosed = Promise.resolve();
+  #idleWorkersClosed = Promise.resolve();
   readonly #idleTimer: IdleTimer;
+  /** A permanent failure of the worker. Each later use of the worker throws it. */
   #error: Error | undefined;
 
   /**
@@ -133,7 +133,7 @@ export class WorkerCheckpointer implements Checkpointer {
     this.#disk = disk;
     this.#driver = driver;
     this.#pacedSync = new PacedSync(sql.path, disk);
-    const getWorker = () => this.#ensureWorker();
+    const getWorker = () => this.#useWorker();
     this.flushWriter = new WorkerFlushWriter(getWorker, this.#outcome, flushRowsMin);
     sql.exec("PRAGMA wal_autocheckpoint = 0");
   }
@@ -149,7 +149,7 @@ export class WorkerCheckpointer implements Checkpointer {
     // Retry a blocked checkpoint even for few frames, because the -wal file cannot restart before.
     if (this.blocked === undefined && uncopiedFrames(this.#sql) < FRAMES_MIN) return;
     this.isBusy = true;
-    this.#ensureWorker().postMessage("checkpoint");
+    this.#useWorker().postMessage("checkpoint");
     this.#sentBytesAtCheckpoint = this.flushWriter.sentBytes;
   }
 
@@ -157,27 +157,35 @@ export class WorkerCheckpointer implements Checkpointer {
     // The worker closes the file last, so it runs the closing checkpoint.
     if (this.isBusy || (mode === "closing" && this.hasWorker)) return;
     const isComplete = checkpoint(this.#sql, mode, this.#disk);
-    if (mode !== "closing") this.#onCheckpointEnd(isComplete ? undefined : walBytes(this.#sql));
+    if (mode === "closing") return;
+    this.blocked = isComplete ? undefined : { path: this.#sql.path, walBytes: walBytes(this.#sql) };
   }
 
   async close(): Promise<void> {
     this.#idleTimer.stop();
-    await this.#idleClosed;
+    await this.#idleWorkersClosed;
     await this.#closeWorker();
     await this.#pacedSync.close();
   }
 
-  #onCheckpointEnd(blockedWalBytes: number | undefined): void {
-    const { path } = this.#sql;
-    this.blocked = blockedWalBytes === undefined ? undefined : { path, walBytes: blockedWalBytes };
+  #onWorkerCheckpointEnd(result: CheckpointResult): void {
+    this.isBusy = false;
+    if (result.kind === "complete") this.blocked = undefined;
+    else if (result.kind === "blocked") {
+      this.blocked = { path: this.#sql.path, walBytes: result.walBytes };
+    } else {
+      // The disk is full, or the pages are locked: the next checkpoint tries again.
+      if (result.code === "SQLITE_FULL" || result.code === "SQLITE_BUSY") return;
+      this.#error = new SqliteError(`Cannot checkpoint: ${result.message}`, result.code);
+    }
   }
 
-  /** Ends the worker until it is needed again. */
+  /** Ends the worker until it is needed again. If the worker is busy, restarts the idle timer. */
   #stopIdle(): void {
     if (this.isBusy || this.flushWriter.isActive) return this.#idleTimer.recordUse();
     const closed = this.#closeWorker();
     this.flushWriter.onWorkerStopped();
-    this.#idleClosed = this.#idleClosed.then(() => closed);
+    this.#idleWorkersClosed = this.#idleWorkersClosed.then(() => closed);
   }
 
   async #closeWorker(): Promise<void> {
@@ -187,7 +195,7 @@ export class WorkerCheckpointer implements Checkpointer {
     // Wait until the worker has closed its connection, because terminating a thread during a
     // checkpoint is unsafe.
     const closed = new Promise<void>((resolve) => {
-      worker.on("message", ({ isClosed }: CheckpointResult) => isClosed && resolve());
+      worker.on("message", ({ kind }: WorkerAnswer) => kind === "closed" && resolve());
       worker.on("error", () => resolve());
     });
     worker.ref();
@@ -196,11 +204,13 @@ export class WorkerCheckpointer implements Checkpointer {
     await worker.terminate();
   }
 
-  #ensureWorker(): Worker {
+  /** Returns the worker for new work. Starts it, and the paced syncing of its writes, if needed. */
+  #useWorker(): Worker {
     if (this.#error !== undefined) throw this.#error;
-    // Whether the worker was sent enough since the last checkpoint to need paced syncing.
-    const needsPacing = this.flushWriter.sentBytes - this.#sentBytesAtCheckpoint >= PACED_BYTES_MIN;
-    if (needsPacing) this.#pacedSync.syncWhile(() => this.isBusy || this.flushWriter.pending > 0);
+    const bytesSinceCheckpoint = this.flushWriter.sentBytes - this.#sentBytesAtCheckpoint;
+    if (bytesSinceCheckpoint >= PACED_BYTES_MIN) {
+      this.#pacedSync.syncWhile(() => this.isBusy || this.flushWriter.pending > 0);
+    }
     this.#idleTimer.recordUse();
     return this.#worker ??= this.#startWorker();
   }
@@ -212,14 +222,9 @@ export class WorkerCheckpointer implements Checkpointer {
       memory: this.#outcome.memory,
     };
     const worker = startWorker("state_worker.ts", workerData, import.meta.url);
-    worker.on("message", ({ code, message, blockedWalBytes }: CheckpointResult) => {
+    worker.on("message", (answer: WorkerAnswer) => {
       // Ignore a worker that is closing: its successor may already have begun a checkpoint.
-      if (worker !== this.#worker) return;
-      this.isBusy = false;
-      if (code === undefined) return this.#onCheckpointEnd(blockedWalBytes);
-      // The disk is full, or the pages are locked: the next checkpoint tries again.
-      if (code === "SQLITE_FULL" || code === "SQLITE_BUSY") return;
-      this.#error = new SqliteError(`Cannot checkpoint: ${message}`, code);
+      if (worker === this.#worker && answer.kind !== "closed") this.#onWorkerCheckpointEnd(answer);
     });
     worker.on("error", (cause) => {
       if (worker !== this.#worker) return;
@@ -232,7 +237,7 @@ export class WorkerCheckpointer implements Checkpointer {
   }
 }
 
-/** The time between two fsyncs of the same file. */
+/** The time between two paced fsyncs of the same file. */
 const PAUSE_MS = 20;
 
 /**

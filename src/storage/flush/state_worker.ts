@@ -4,7 +4,7 @@ import { lowerPriority, SLIGHTLY_NICE } from "../../runtime/priority.ts";
 import { loadSqlite } from "../sqlite/load.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
 import { WorkerOutcome } from "../workers/outcome.ts";
-import type { CheckpointResult, StateWorkerData } from "./checkpointer.ts";
+import type { CheckpointResult, StateWorkerData, WorkerAnswer } from "./checkpointer.ts";
 import { FlushRunner } from "./runner.ts";
 import type { FlushBatch } from "./writer.ts";
 import { SYSTEM_DISK } from "../disk.ts";
@@ -44,7 +44,7 @@ async function run(port: MessagePort, { path, driver, memory }: StateWorkerData)
     runner.rollback();
     tryCheckpoint(sql, "closing");
     sql.close();
-    port.postMessage({ isClosed: true } satisfies CheckpointResult);
+    port.postMessage({ kind: "closed" } satisfies WorkerAnswer);
   };
   port.on("message", onMessage);
   for (const message of earlyMessages) onMessage(message);
@@ -52,9 +52,10 @@ async function run(port: MessagePort, { path, driver, memory }: StateWorkerData)
 
 function tryCheckpoint(sql: SqlDatabase, mode: CheckpointMode): CheckpointResult {
   try {
-    return checkpoint(sql, mode, SYSTEM_DISK) ? {} : { blockedWalBytes: walBytes(sql) };
+    const isComplete = checkpoint(sql, mode, SYSTEM_DISK);
+    return isComplete ? { kind: "complete" } : { kind: "blocked", walBytes: walBytes(sql) };
   } catch (error) {
     const code = error instanceof SqliteError ? error.code : "SQLITE_ERROR";
-    return { code, message: String(error) };
+    return { kind: "failed", code, message: String(error) };
   }
 }

@@ -288,7 +288,10 @@ export class StateTables implements KeySource {
 
   /** Up to `count` ids of a range, descending. They are not verified until their rows are read. */
   ids(slot: number, { before, from, count }: IdRange): number[] {
-    const [base, upper, lower] = [[slot, 0], [slot, before], [slot, from]];
+    // Each pair makes one ROW_ID of the statement.
+    const base = [slot, 0];
+    const upper = [slot, before];
+    const lower = [slot, from];
     const row = this.misses.read(
       rowsFrom(slot, before, -count),
       () => this.#ids.get(...base, ...upper, ...lower, count),
@@ -367,7 +370,7 @@ export class StateTables implements KeySource {
   setApplied(state: Readonly<AppliedState>, lastKeyVersion: number): void {
     const { index, term, logTimeMs, digest, origins, configuration } = state;
     this.#applied.put(
-      1,
+      /* the id of the only row */ 1,
       index,
       term,
       logTimeMs,

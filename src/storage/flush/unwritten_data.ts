@@ -5,13 +5,19 @@ const THROTTLE_SHARE = 0.9;
 /** This additional fraction of the cache is reserved for the writes of all other clients. */
 const RESERVE_SHARE = 0.25;
 /**
- * A running flush counts for at most this fraction of the cache. Few flushes start with more, and
- * counting all of a large flush would leave little space for new changes.
+ * A running flush and the spill file together count for at most this fraction of the cache. Few
+ * flushes start with more, and counting all of a large one would leave little space for changes.
  */
 const FLUSHING_SHARE_MAX = 0.6;
 /** `isPilingUp` becomes true when new changes during a flush exceed this fraction of the cache. */
 const BACKLOG_SHARE = 1 / 16;
 
+/**
+ * An unflushed change counts in one of three sums:
+ * - `dirtyBytes`: it is in memory, and was made after the last flush began.
+ * - `frozenBytes`: it is in memory, and the running flush is writing it.
+ * - `spilledBytes`: it did not fit in the cache, and waits in the spill file for a flush.
+ */
 type UnwrittenSums = Pick<
   Cache,
   "generation" | "isFlushing" | "dirtyBytes" | "frozenBytes" | "spilledBytes"
@@ -24,7 +30,7 @@ type UnwrittenSums = Pick<
 export class UnwrittenData {
   readonly #cache: UnwrittenSums;
   readonly #cacheBytes: number;
-  /** The unflushed bytes at the end of the last command. */
+  /** The sum of dirty and spilled bytes at the end of the last command. */
   #bytesAtLastCommand = 0;
   /** The bytes of the largest command since the last flush began. */
   #largestCommandBytes = 0;
@@ -65,21 +71,24 @@ export class UnwrittenData {
 
   /** Notes the end of a command. Returns the bytes that it added. */
   endCommand(): number {
-    const dirtyBytes = this.#cache.dirtyBytes + this.#cache.spilledBytes;
-    const bytes = dirtyBytes - this.#bytesAtLastCommand;
-    this.#bytesAtLastCommand = dirtyBytes;
-    if (bytes > this.#largestCommandBytes) this.#largestCommandBytes = bytes;
-    return bytes;
+    // Include the spilled bytes, because the command's own changes may have been spilled already.
+    const changedBytes = this.#cache.dirtyBytes + this.#cache.spilledBytes;
+    const addedBytes = changedBytes - this.#bytesAtLastCommand;
+    this.#bytesAtLastCommand = changedBytes;
+    if (addedBytes > this.#largestCommandBytes) this.#largestCommandBytes = addedBytes;
+    return addedBytes;
   }
 
   /** Notes that a flush with all present changes has begun. */
   onFlushStarted(): void {
+    // The flush has frozen all dirty records, so only the spilled part of the sum remains.
     this.#bytesAtLastCommand = this.#cache.spilledBytes;
     this.#largestCommandBytes = 0;
   }
 
   get #unflushedBytes(): number {
     const { dirtyBytes, frozenBytes, spilledBytes } = this.#cache;
-    return dirtyBytes + Math.min(frozenBytes + spilledBytes, this.#cacheBytes * FLUSHING_SHARE_MAX);
+    const flushingBytesMax = this.#cacheBytes * FLUSHING_SHARE_MAX;
+    return dirtyBytes + Math.min(frozenBytes + spilledBytes, flushingBytesMax);
   }
 }

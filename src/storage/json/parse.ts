@@ -71,7 +71,7 @@ export class JsonReader {
   /** Refuses anything but spaces after a value. */
   end(): void {
     this.#skipSpaces();
-    if (this.at < this.#text.length) this.#fail("trailing characters", 1);
+    if (this.at < this.#text.length) this.#fail("trailing characters");
   }
 
   value(): JsonValue {
@@ -84,8 +84,8 @@ export class JsonReader {
     if (code === LETTER_T) return this.#literal("true", true);
     if (code === LETTER_F) return this.#literal("false", false);
     return Number.isNaN(code)
-      ? this.#fail("EOF while parsing a value", 0)
-      : this.#fail("expected value", 1);
+      ? this.#failBehind("EOF while parsing a value")
+      : this.#fail("expected value");
   }
 
   /** Skips spaces. Returns the next character's code; NaN at the end. */
@@ -109,7 +109,7 @@ export class JsonReader {
   }
 
   #enterContainer(): void {
-    if (this.#depthLeft-- === 0) this.#fail("recursion limit exceeded", 1);
+    if (this.#depthLeft-- === 0) this.#fail("recursion limit exceeded");
     this.at++;
   }
 
@@ -118,16 +118,16 @@ export class JsonReader {
     const items: JsonValue[] = [];
     let code = this.#skipSpaces();
     while (code !== CLOSE_ARRAY) {
-      if (Number.isNaN(code)) this.#fail("EOF while parsing a list", 0);
+      if (Number.isNaN(code)) this.#failBehind("EOF while parsing a list");
       items.push(this.value());
       code = this.#skipSpaces();
       if (code === COMMA) {
         this.at++;
         code = this.#skipSpaces();
-        if (code === CLOSE_ARRAY) this.#fail("trailing comma", 1);
-        if (Number.isNaN(code)) this.#fail("EOF while parsing a value", 0);
+        if (code === CLOSE_ARRAY) this.#fail("trailing comma");
+        if (Number.isNaN(code)) this.#failBehind("EOF while parsing a value");
       } else if (!Number.isNaN(code) && code !== CLOSE_ARRAY) {
-        this.#fail("expected `,` or `]`", 1);
+        this.#fail("expected `,` or `]`");
       }
     }
     this.at++;
@@ -140,22 +140,22 @@ export class JsonReader {
     const object = new JsonObject();
     let code = this.#skipSpaces();
     while (code !== CLOSE_OBJECT) {
-      if (Number.isNaN(code)) this.#fail("EOF while parsing an object", 0);
-      if (code !== QUOTE) this.#fail("key must be a string", 1);
+      if (Number.isNaN(code)) this.#failBehind("EOF while parsing an object");
+      if (code !== QUOTE) this.#fail("key must be a string");
       const name = this.#string();
       const colon = this.#skipSpaces();
-      if (Number.isNaN(colon)) this.#fail("EOF while parsing an object", 0);
-      if (colon !== COLON) this.#fail("expected `:`", 1);
+      if (Number.isNaN(colon)) this.#failBehind("EOF while parsing an object");
+      if (colon !== COLON) this.#fail("expected `:`");
       this.at++;
       object.set(name, this.value());
       code = this.#skipSpaces();
       if (code === COMMA) {
         this.at++;
         code = this.#skipSpaces();
-        if (code === CLOSE_OBJECT) this.#fail("trailing comma", 1);
-        if (Number.isNaN(code)) this.#fail("EOF while parsing a value", 0);
+        if (code === CLOSE_OBJECT) this.#fail("trailing comma");
+        if (Number.isNaN(code)) this.#failBehind("EOF while parsing a value");
       } else if (!Number.isNaN(code) && code !== CLOSE_OBJECT) {
-        this.#fail("expected `,` or `}`", 1);
+        this.#fail("expected `,` or `}`");
       }
     }
     this.at++;
@@ -182,9 +182,9 @@ export class JsonReader {
       } else if (code >= SPACE) {
         this.at++;
       } else if (Number.isNaN(code)) {
-        this.#fail("EOF while parsing a string", 0);
+        this.#failBehind("EOF while parsing a string");
       } else {
-        this.#fail("control character (\\u0000-\\u001F) found while parsing a string", 1);
+        this.#fail("control character (\\u0000-\\u001F) found while parsing a string");
       }
     }
   }
@@ -192,28 +192,30 @@ export class JsonReader {
   /** Reads what follows a backslash. */
   #escape(): Bytes {
     const char = this.#text[this.at];
-    if (char === undefined) this.#fail("EOF while parsing a string", 0);
+    if (char === undefined) this.#failBehind("EOF while parsing a string");
     this.at++;
     const unescaped = ESCAPES[char];
     if (unescaped !== undefined) return unescaped;
-    if (char !== "u") this.#fail("invalid escape", 0);
+    if (char !== "u") this.#failBehind("invalid escape");
     const first = this.#hex();
     if (first < 0xd800 || first > 0xdfff) return utf8Encode(String.fromCharCode(first));
-    if (first >= 0xdc00) this.#fail("lone leading surrogate in hex escape", 0);
+    if (first >= 0xdc00) this.#failBehind("lone leading surrogate in hex escape");
     if (this.#text.slice(this.at, this.at + 2) !== "\\u") {
-      this.#fail("unexpected end of hex escape", 1);
+      this.#fail("unexpected end of hex escape");
     }
     this.at += 2;
     const second = this.#hex();
-    if (second < 0xdc00 || second > 0xdfff) this.#fail("lone leading surrogate in hex escape", 0);
+    if (second < 0xdc00 || second > 0xdfff) {
+      this.#failBehind("lone leading surrogate in hex escape");
+    }
     return utf8Encode(String.fromCharCode(first, second));
   }
 
   #hex(): number {
     const digits = this.#text.slice(this.at, this.at + 4);
     this.at += digits.length;
-    if (digits.length < 4) this.#fail("EOF while parsing a string", 0);
-    if (!/^[0-9a-f]{4}$/i.test(digits)) this.#fail("invalid escape", 0);
+    if (digits.length < 4) this.#failBehind("EOF while parsing a string");
+    if (!/^[0-9a-f]{4}$/i.test(digits)) this.#failBehind("invalid escape");
     return parseInt(digits, 16);
   }
 
@@ -224,7 +226,7 @@ export class JsonReader {
     this.#skipDigits();
     if (this.#text.charCodeAt(firstDigitAt) === ZERO && this.at > firstDigitAt + 1) {
       this.at = firstDigitAt + 1;
-      this.#fail("invalid number", 1);
+      this.#fail("invalid number");
     }
     let isWhole = true;
     if (this.#text.charCodeAt(this.at) === DOT) {
@@ -245,8 +247,13 @@ export class JsonReader {
       if (integer !== undefined) return integer;
     }
     const value = Number(text);
-    if (!Number.isFinite(value)) this.#fail("number out of range", 0);
+    if (!Number.isFinite(value)) this.#failBehind("number out of range");
     return doubleValue(value);
+  }
+
+  /** Throws, at the last character that was read. */
+  #failBehind(message: string): never {
+    this.#fail(message, /* ahead */ 0);
   }
 
   /** Skips one digit or more. */
@@ -255,12 +262,14 @@ export class JsonReader {
     let code = this.#text.charCodeAt(this.at);
     while (code >= ZERO && code <= NINE) code = this.#text.charCodeAt(++this.at);
     if (this.at > start) return;
-    if (Number.isNaN(code)) this.#fail("EOF while parsing a value", 0);
-    this.#fail("invalid number", 1);
+    if (Number.isNaN(code)) this.#failBehind("EOF while parsing a value");
+    this.#fail("invalid number");
   }
 
-  /** Throws. The error's position is `ahead` characters after the current one. */
-  #fail(message: string, ahead: number): never {
+  /**
+   * Throws. The error's position includes `ahead` unread characters: by default the offending one.
+   */
+  #fail(message: string, ahead = 1): never {
     const before = this.#text.slice(0, this.at + ahead);
     const line = countChars(before, "\n") + 1;
     const column = before.length - before.lastIndexOf("\n") - 1;
@@ -292,8 +301,10 @@ export function estimateParsedBytes(text: Bytes): number {
   for (let at = 0, isInString = false; at < text.length; at++) {
     const char = text[at];
     if (char === '"') isInString = !isInString;
-    else if (isInString) at += char === "\\" ? 1 : 0;
-    else if (char === ",") bytes += COUNTED_VALUE_BYTES;
+    else if (isInString) {
+      // Skip an escaped character, which may be a quote.
+      if (char === "\\") at++;
+    } else if (char === ",") bytes += COUNTED_VALUE_BYTES;
     else if (char === "[" || char === "{") bytes += COUNTED_CONTAINER_BYTES;
   }
   return bytes;

@@ -71,16 +71,13 @@ export class KeyUsage {
   /** Draws keys that may be evicted. Valid until anything changes. */
   sampler(db: number): KeySampler {
     const keyspace = this.#state().keyspaces.get(db);
-    const sampler = this.#samplers.get(keyspace) ?? new KeySampler(keyspace);
-    this.#samplers.set(keyspace, sampler);
-    return sampler;
+    return this.#samplers.getOrInsertComputed(keyspace, () => new KeySampler(keyspace));
   }
 
   /** An estimate of the average TTL of the keys that have one, in milliseconds. */
   averageTtlMs(db: number, nowMs: number): number {
     const keyspace = this.#state().keyspaces.get(db);
-    const average = this.#averageTtls.get(keyspace) ?? new AverageTtl(keyspace);
-    this.#averageTtls.set(keyspace, average);
+    const average = this.#averageTtls.getOrInsertComputed(keyspace, () => new AverageTtl(keyspace));
     return average.estimateMs(nowMs);
   }
 

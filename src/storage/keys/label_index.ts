@@ -27,9 +27,7 @@ export class LabelIndex {
 
   /** Records that a series was created, deleted or renamed, or that its labels have changed. */
   changed(keyspace: Keyspace, key: Bytes): void {
-    const keys = this.#changedKeys.get(keyspace);
-    if (keys === undefined) this.#changedKeys.set(keyspace, new Set([key]));
-    else keys.add(key);
+    this.#changedKeys.getOrInsertComputed(keyspace, () => new Set()).add(key);
   }
 
   renamed(keyspace: Keyspace, key: Bytes): void {

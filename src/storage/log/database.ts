@@ -211,12 +211,7 @@ export class LogDatabase {
   }
 
   #statement(text: string): SqlStatement {
-    let statement = this.#statements.get(text);
-    if (statement === undefined) {
-      statement = this.#sql.prepare(text);
-      this.#statements.set(text, statement);
-    }
-    return statement;
+    return this.#statements.getOrInsertComputed(text, () => this.#sql.prepare(text));
   }
 }
 

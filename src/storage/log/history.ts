@@ -23,21 +23,26 @@ export function extendHistory(history: History, log: LogReader, lastIndex: numbe
   if (lastIndex <= history.lastIndex) return history;
   const [, lastKnownTerm] = history.starts[history.starts.length - 1];
   const newStarts: TermStart[] = [];
-  // Terms never decrease, so each start is found by bisection, from the last one backwards.
+  // Find the starts from the last one backwards.
   for (let end = lastIndex; end > history.lastIndex && newStarts.length < HISTORY_TERMS_MAX;) {
     const term = log.term(end) as number;
     if (term === lastKnownTerm) break;
-    let first = history.lastIndex + 1;
-    for (let last = end; first < last;) {
-      const middle = first + Math.floor((last - first) / 2);
-      if (log.term(middle) === term) last = middle;
-      else first = middle + 1;
-    }
+    const first = firstIndexOfTerm(log, term, history.lastIndex + 1, end);
     const [{ data }] = log.entries(first, first + 1, /* bytesMax */ 0) ?? [];
     newStarts.unshift([first, term, data.length === 0 ? 0 : crc32(data)]);
     end = first - 1;
   }
   return { starts: history.starts.concat(newStarts).slice(-HISTORY_TERMS_MAX), lastIndex };
+}
+
+/** Bisects the indexes from `first` to `last`, which has `term`. Terms never decrease. */
+function firstIndexOfTerm(log: LogReader, term: number, first: number, last: number): number {
+  while (first < last) {
+    const middle = first + Math.floor((last - first) / 2);
+    if (log.term(middle) === term) last = middle;
+    else first = middle + 1;
+  }
+  return first;
 }
 
 /** The first index at which two histories are known to have different entries, if there is one. */

@@ -141,10 +141,11 @@ export class RaftLog implements LogReader {
     // A node without a readable sync record must assume that it has lost unsynced entries that
     // counted towards a commit (docs/internals/protocol.md, R1).
     const record = this.#syncRecordFile?.read();
-    this.#hasUnsynced = record === undefined
-      ? this.#identity !== undefined &&
-        (this.#syncRecordFile?.hasContent || options.hadWitness === true)
-      : record.hasUnsynced === true;
+    if (record !== undefined) this.#hasUnsynced = record.hasUnsynced === true;
+    else {
+      this.#hasUnsynced = this.#identity !== undefined &&
+        (this.#syncRecordFile?.hasContent || options.hadWitness === true);
+    }
   }
 
   get metrics(): LogCommits["metrics"] {

@@ -128,8 +128,7 @@ export class ScriptsTable extends RowsTable {
 
   #addToPool({ tenant, sha1, text, origin }: StoredScript, position: number): void {
     const pool = this.#pools[origin];
-    const tenantScripts = pool.tenants.get(tenant) ?? new TenantScripts(tenant);
-    pool.tenants.set(tenant, tenantScripts);
+    const tenantScripts = pool.tenants.getOrInsertComputed(tenant, () => new TenantScripts(tenant));
     tenantScripts.scripts.set(sha1, { position, text });
     tenantScripts.bytes += ROW_BYTES + text.length;
     pool.bytes += ROW_BYTES + text.length;

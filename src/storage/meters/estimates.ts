@@ -37,5 +37,7 @@ export type EstimatedItem = keyof typeof ESTIMATES;
 
 export function estimate(item: EstimatedItem, version: number): number {
   if (version < SINCE.countedCopies) return 0;
-  return ESTIMATES[item].at(version < SINCE.lowerEstimates ? 0 : -1)!;
+  const bytes = ESTIMATES[item];
+  const isLowered = bytes.length > 1 && version >= SINCE.lowerEstimates;
+  return bytes[isLowered ? 1 : 0];
 }

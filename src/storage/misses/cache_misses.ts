@@ -86,8 +86,10 @@ export class CacheMisses {
   /** Starts a load, or joins the one with this id. Returns false if none is needed. */
   start(id: string, seek: Seek, isUrgent: boolean, done: () => void): boolean {
     const waiting = this.#loading.get(id);
-    waiting?.push(done);
-    if (waiting !== undefined) return true;
+    if (waiting !== undefined) {
+      waiting.push(done);
+      return true;
+    }
     const callbacks = [done];
     const isLoaded = this.#loader!.load(seek, isUrgent, () => {
       this.#loading.delete(id);

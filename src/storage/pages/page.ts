@@ -26,7 +26,7 @@ export const SLOT_BYTES = 13;
 /** The offset of the field "end of the entry" within a slot. */
 const SLOT_END_AT = 9;
 /** The first byte of an entry whose name has this length or more. */
-export const LONG_NAME = 255;
+const LONG_NAME = 255;
 
 /** The value of an entry. A number is stored as f64. */
 export type EntryValue = Bytes | number | NumberRow;

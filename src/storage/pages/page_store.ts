@@ -17,6 +17,10 @@ export interface StoredPages {
   readAhead?(id: number, neighbor: (distance: number) => number | undefined): void;
 }
 
+/** The values of `usedAtS` for a page, of which only the sign matters: it is the CLOCK bit. */
+const USED = 1;
+const UNUSED = -1;
+
 /** The pages below the roots of all trees: in the cache, in the spill file, or in state.db. */
 export class PageStore {
   readonly cache: Cache;
@@ -49,8 +53,7 @@ export class PageStore {
       }
       this.cache.unspill(page);
     }
-    // Set the CLOCK bit. For a page, only the sign of `usedAtS` matters.
-    page.usedAtS = 1;
+    page.usedAtS = USED;
     return page;
   }
 
@@ -58,14 +61,14 @@ export class PageStore {
   inMemory(root: CacheRecord, id: number): CacheRecord | undefined {
     const page = this.cache.findById(hashOfId(id), root.space, id, PAGE);
     if (page === undefined || page.has(SPILLED) || page.pageOwner !== root.owner) return undefined;
-    page.usedAtS = 1;
+    page.usedAtS = USED;
     return page;
   }
 
   /** Adds a dirty page without a value to a tree, with space for at least `bytes`. */
   create(root: CacheRecord, bytes: number): CacheRecord {
     const page = this.#add(root, ++this.#lastId, PAGE, Math.max(bytes, PAGE_BYTES));
-    page.usedAtS = 1;
+    page.usedAtS = USED;
     this.cache.markDirty(page);
     return page;
   }
@@ -90,7 +93,7 @@ export class PageStore {
     page.valueLength = data.length;
     freeMemory(data);
     // Mark the page unused, so that a page that a scan reads once is evicted at the next pass.
-    page.usedAtS = -1;
+    page.usedAtS = UNUSED;
     if (!isWholePage(page)) {
       this.cache.remove(page);
       assertStored(false, "a page has all its entries");
@@ -107,6 +110,7 @@ export class PageStore {
   }
 }
 
+/** Fibonacci hashing. The result is never 0. */
 function hashOfId(id: number): number {
   const hash = Math.imul(id | 0, 0x9e3779b1);
   return hash ^ (hash >>> 15) | 1;

@@ -87,13 +87,14 @@ export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlData
 export function writeFirstPage(path: string, { pageBytes, tables, ...ids }: FirstPage): void {
   const page = Buffer.alloc(pageBytes);
   page.write("SQLite format 3");
-  page.writeUInt16BE(pageBytes, 16);
+  page.writeUInt16BE(pageBytes, 16); // The page size.
   // WAL mode, no reserved bytes, and the fixed payload fractions.
   page.set([2, 2, 0, 64, 32, 32], 18);
   page.writeUInt32BE(4, 44); // The schema format.
   page.writeUInt32BE(1, 56); // UTF-8.
   page.writeUInt32BE(ids.userVersion, 60);
   page.writeUInt32BE(ids.applicationId, 68);
+  // The cells fill the page from its end.
   let start = pageBytes;
   for (const [at, { name, root, sql }] of tables.entries()) {
     // A row of sqlite_schema has the columns type, name, tbl_name, rootpage and sql. Its record

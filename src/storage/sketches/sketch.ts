@@ -26,7 +26,7 @@ export abstract class PagedSketch extends PagedValue {
   /** Creates the key, which must not exist. */
   create(header: readonly number[], bytes: number): void {
     this.put(HEADER, 0, "", 0, packNumbers(header));
-    this.changed(1, ELEMENT_BYTES + bytes);
+    this.changed(/* elements */ 1, ELEMENT_BYTES + bytes);
   }
 
   /** At most 16 numbers. None may be NaN. */
@@ -39,7 +39,7 @@ export abstract class PagedSketch extends PagedValue {
   /** Completes a change by writing the header. `addedBytes` is the growth of the sketch. */
   save(header: readonly number[], addedBytes = 0): void {
     this.put(HEADER, 0, "", 0, packNumbers(header));
-    this.changed(0, addedBytes);
+    this.changed(/* elements */ 0, addedBytes);
   }
 
   read(offset: number, length: number): Bytes {
@@ -63,7 +63,7 @@ export abstract class PagedSketch extends PagedValue {
     const walk = this.walkFrom(PARTS, Math.floor(start / SKETCH_PART_BYTES));
     while (walk.next() && walk.key * SKETCH_PART_BYTES < end) {
       this.work.spend();
-      this.work.memory.hold(8);
+      this.work.memory.hold(Float64Array.BYTES_PER_ELEMENT);
       offsets.push(walk.key * SKETCH_PART_BYTES);
     }
     return offsets;

@@ -13,6 +13,11 @@ const PAGE_USE = { root: 1, free: 2, firstOverflow: 3, laterOverflow: 4, branch:
 const PAGE_KIND = { innerIndex: 2, innerTable: 5, leafIndex: 10, leafTable: 13 } as const;
 const MAP_ENTRY_BYTES = 5;
 const POINTER_BYTES = 4;
+/** The header of an inner b-tree page also has the pointer to its last child. */
+const LEAF_HEADER_BYTES = 8;
+const INNER_HEADER_BYTES = LEAF_HEADER_BYTES + POINTER_BYTES;
+/** A free block begins with the offset of the next one and its own size, two bytes each. */
+const FREE_BLOCK_HEADER_BYTES = 4;
 
 /** The part of a cell's payload that does not fit into its page. */
 interface Overflow {
@@ -125,7 +130,8 @@ export class Scrubber {
   #freePage(number: number): number {
     assertStored(!this.#freedPages.has(number), "a page is used once");
     this.#freedPages.set(number, this.#firstTrunk);
-    return this.#firstTrunk = number;
+    this.#firstTrunk = number;
+    return number;
   }
 
   #markFreed(map: Buffer, mapNumber: number): void {
@@ -178,14 +184,18 @@ function clearFreeSpace(page: Buffer, start: number): void {
   const firstBlock = page.readUInt16BE(start + TREE_HEADER.firstFreeBlock);
   for (let block = firstBlock; block !== 0; block = page.readUInt16BE(block)) {
     const bytes = page.readUInt16BE(block + 2);
-    assertStored(block >= end && bytes >= 4, "the free blocks of a page are in order");
+    assertStored(
+      block >= end && bytes >= FREE_BLOCK_HEADER_BYTES,
+      "the free blocks of a page are in order",
+    );
     end = block + bytes;
-    page.fill(0, block + 4, end);
+    page.fill(0, block + FREE_BLOCK_HEADER_BYTES, end);
   }
 }
 
 function cellPointersAt(page: Buffer, start: number): number {
-  return start + (page[start] < PAGE_KIND.leafIndex ? 12 : 8);
+  const isInner = page[start] < PAGE_KIND.leafIndex;
+  return start + (isInner ? INNER_HEADER_BYTES : LEAF_HEADER_BYTES);
 }
 
 /** The offsets of the cells of a b-tree page whose header begins at `start`. */

@@ -61,7 +61,10 @@ export function publishSnapshot(
     disk.syncDirectory(directory);
   } catch (error) {
     disk.remove(`${description}.tmp`);
-    if (!alreadyExists) { for (const path of [description, file]) disk.remove(path); }
+    if (!alreadyExists) {
+      disk.remove(description);
+      disk.remove(file);
+    }
     throw error;
   }
   crashPoint("receive_described");

@@ -50,7 +50,9 @@ export class RecordedDatabase implements SqlDatabase {
     const cached = this.#statements.get(sql);
     if (cached !== undefined) return cached;
     const inner = this.#inner.prepare(sql);
-    const statement = new RecordedStatement(this, inner, this.texts.push(sql) - 1);
+    const textIndex = this.texts.length;
+    this.texts.push(sql);
+    const statement = new RecordedStatement(this, inner, textIndex);
     this.#statements.set(sql, statement);
     return statement;
   }

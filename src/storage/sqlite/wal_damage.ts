@@ -16,7 +16,7 @@ const PAGE_SIZES = [8192, 4096];
 const STEP_FRAMES = 16;
 
 /** The offsets of fields in the file's header, and in the header of a frame. */
-const HEADER = { pageBytes: 8, salt: 16, checksum: 24 } as const;
+const HEADER = { magic: 0, version: 4, pageBytes: 8, salt: 16, checksum: 24 } as const;
 const FRAME = { pageNumber: 0, commitSize: 4, salt: 8, checksum: 16 } as const;
 
 type Checksum = readonly [number, number];
@@ -51,8 +51,8 @@ export interface WalContent {
 export function findWalDamage(disk: Disk, databasePath: string): number | undefined {
   return withReader(disk, `${databasePath}-wal`, (fill) => {
     for (const header of readHeaders(fill)) {
-      const { brokenAt, isContinued } = readFrames(header, fill);
-      if (isContinued) return brokenAt;
+      const { brokenAt, continuesAfterDamage } = readFrames(header, fill);
+      if (continuesAfterDamage) return brokenAt;
     }
   });
 }
@@ -74,7 +74,7 @@ export async function suspectsWalDamage(
       return true;
     };
     while (withReader(disk, path, step)) await pause(STEP_FRAMES * header.pageBytes);
-    if (frames.isContinued) return true;
+    if (frames.continuesAfterDamage) return true;
   }
   return false;
 }
@@ -169,8 +169,9 @@ function rewriteFrames(file: Uint8Array): void {
     const store = (at: number, checksum: Checksum): void => {
       checksum.forEach((word, half) => view.setInt32(at + 4 * half, word));
     };
-    [isLittleEndian ? MAGIC : MAGIC + 1, WAL_VERSION, pageBytes]
-      .forEach((word, i) => view.setUint32(4 * i, word));
+    view.setUint32(HEADER.magic, isLittleEndian ? MAGIC : MAGIC + 1);
+    view.setUint32(HEADER.version, WAL_VERSION);
+    view.setUint32(HEADER.pageBytes, pageBytes);
     view.setBigUint64(HEADER.salt, salt);
     let checksum = walChecksum(view, 0, HEADER.checksum, [0, 0], isLittleEndian);
     store(HEADER.checksum, checksum);
@@ -211,7 +212,7 @@ function readHeaders(fill: Fill): WalHeader[] {
 
 /** The header or, if it is damaged, the candidates for what it may have been. */
 function headersOf(view: DataView): WalHeader[] {
-  const magic = view.getUint32(0);
+  const magic = view.getUint32(HEADER.magic);
   const isLittleEndian = magic === MAGIC;
   const checksum = storedChecksumAt(view, HEADER.checksum);
   const isIntact = (magic & ~1) === MAGIC &&
@@ -232,7 +233,7 @@ class FrameReader {
   /** The position of the first invalid frame. */
   brokenAt: number | undefined;
   /** Whether a valid frame follows a commit that is at or after the first invalid frame. */
-  isContinued = false;
+  continuesAfterDamage = false;
   /** The number of frames up to the last valid commit. */
   committed = 0;
   readonly #header: WalHeader;
@@ -263,7 +264,7 @@ class FrameReader {
     const end = frame.byteLength;
     const isValid = isCurrent &&
       isSameChecksum(stored, walChecksum(frame, FRAME_HEADER_BYTES, end, ofHeader, isLittleEndian));
-    this.isContinued ||= isValid && this.#isAfterCommit && this.brokenAt !== undefined;
+    this.continuesAfterDamage ||= isValid && this.#isAfterCommit && this.brokenAt !== undefined;
     if (!isValid) this.brokenAt ??= this.#position;
     this.#isAfterCommit = isCurrent && frame.getUint32(FRAME.commitSize) !== 0;
     this.#position += frame.byteLength;

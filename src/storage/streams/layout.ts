@@ -43,6 +43,8 @@ export const WIDE_KEY = 2 ** 53;
 /** The length of a number is stored as a letter: "A" for one digit. */
 const LETTER_OF_0 = 64;
 const DIGIT_0 = 48;
+/** A number with more digits may not be a safe integer. */
+const SAFE_DIGITS_MAX = 15;
 /** Caches the digits of small sequence numbers, which each seek would otherwise build again. */
 const SMALL_DIGITS = new Array<Bytes | undefined>(1024).fill(undefined);
 
@@ -59,7 +61,7 @@ function makeDigits(number: Uint64): Bytes {
 
 /** The number whose digits are the characters [start, end) of a name. */
 function parseDigits(name: Bytes, start: number, end: number): Uint64 {
-  if (end - start >= 16) return toUint64(BigInt(name.slice(start, end)));
+  if (end - start > SAFE_DIGITS_MAX) return toUint64(BigInt(name.slice(start, end)));
   let number = 0;
   for (let at = start; at < end; at++) number = number * 10 + name.charCodeAt(at) - DIGIT_0;
   return number;
@@ -133,7 +135,7 @@ export function unpackFields(text: Bytes): readonly Bytes[] {
   const words: Bytes[] = [];
   for (let at = 2; at < text.length;) {
     const end = text.indexOf('"', at);
-    assertStored(end >= 0, "the words of a stream are JSON");
+    assertStored(end >= 0, "the fields of a stream are JSON");
     words.push(text.slice(at, end));
     at = end + '","'.length;
   }
@@ -167,7 +169,7 @@ export function entryInPlace(
     if (!isOpening) wordBytes += at - BOUNDS[quotes - 1];
     BOUNDS[quotes++] = isOpening ? at + 1 : at;
   }
-  assertStored((quotes & 1) === 0, "the words of a stream are JSON");
+  assertStored((quotes & 1) === 0, "the fields of a stream are JSON");
   return { ms, seq, bytes, wordCount: quotes >> 1, wordBytes, bounds: BOUNDS };
 }
 

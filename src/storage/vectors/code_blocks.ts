@@ -29,11 +29,12 @@ export function setCode(tree: PagedValue, list: CodeList, id: number, vector?: F
   const offset = id % Math.min(BLOCK_CODES_MAX, Math.floor(BLOCK_BYTES / recordBytes));
   const name = list.nameOf(id - offset);
   const oldBlock = tree.valueAt(list.section, list.key, name) ?? "";
+  // Find the id's record, or the place for it. Beyond the block, `charCodeAt` is NaN.
   let at = 0;
   while (oldBlock.charCodeAt(at) < offset) at += recordBytes;
   const record = vector === undefined ? "" : String.fromCharCode(offset) + encodeCode(vector);
-  const block = oldBlock.slice(0, at) + record +
-    oldBlock.slice(oldBlock.charCodeAt(at) === offset ? at + recordBytes : at);
+  const replacedBytes = oldBlock.charCodeAt(at) === offset ? recordBytes : 0;
+  const block = oldBlock.slice(0, at) + record + oldBlock.slice(at + replacedBytes);
   if (block === "") tree.delete(list.section, list.key, name);
   else tree.put(list.section, list.key, name, id - offset, block);
 }
