@@ -11,7 +11,7 @@ const REPEATS_MAX = 2 ** 24;
 export const TOO_MANY = err("value is out of range");
 
 /** A sample of more than 1/N of the collection is drawn from a list of all names. */
-export const SPARSE_SAMPLE_RATIO = 3;
+const SPARSE_SAMPLE_RATIO = 3;
 
 /**
  * Parses the count of HRANDFIELD and the like: any 64-bit integer but the lowest, or Redis's error.

@@ -205,7 +205,7 @@ export function keysOf(command: Command, argv: readonly Bytes[]): readonly Bytes
 }
 
 /** The positions of the keys in a request with `count` arguments. */
-export function keyIndexesOf(command: Command, count: number): readonly number[] {
+function keyIndexesOf(command: Command, count: number): readonly number[] {
   const { keys } = command;
   if (keys === undefined || keys.first === 0) return [];
   const last = keys.last < 0 ? count + keys.last : keys.last;

@@ -88,6 +88,7 @@ function applySetUser(
   const ruleArgs = argv.slice(4);
   const rules = mergeSelectors(ruleArgs, context.version);
   if (typeof rules === "number") {
+    // The number is the index of the argument whose selector is never closed.
     const start = quoted(ruleArgs[rules]);
     return errQuoting(`Unmatched parenthesis in acl selector starting at '${start}'.`);
   }

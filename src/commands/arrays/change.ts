@@ -46,7 +46,8 @@ export function armset(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 2 !== 0) return wrongArity("armset");
   const indexes = argv.filter((_, at) => at > 1 && at % 2 === 0).map((text) => parseIndex(text));
   const array = arrayToEdit(context, argv[1]);
-  const added = indexes.filter((index, at) => array.set(index, argv[3 + 2 * at])).length;
+  let added = 0;
+  for (const [at, index] of indexes.entries()) if (array.set(index, argv[3 + 2 * at])) added++;
   context.notify("array", "armset", argv[1]);
   return added;
 }
@@ -144,7 +145,8 @@ function newestOf(context: DataContext, array: PagedArray, countMax: Uint64): By
   const values: Bytes[] = [];
   const newest = insertedAt === undefined ? previousIndex(length) : remainder(insertedAt, length);
   for (const index of indexesBackwards(newest, length)) {
-    const value = values.length < countMax && values.length < length ? array.get(index) : undefined;
+    if (values.length >= countMax || values.length >= length) break;
+    const value = array.get(index);
     if (value === undefined) break;
     context.hold(ITEM_BYTES + value.length);
     values.push(value);

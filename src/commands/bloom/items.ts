@@ -45,8 +45,10 @@ export class BloomItems {
     const filter = { ...header.filters[index], items: header.filters[index].items + 1 };
     const start = totalOf(header, "bytes") - filter.bytes;
     const positions: number[] = [];
-    // The callback is always true, so it collects all positions.
-    everyPosition(hash, filter, start, (position) => positions.push(position) > 0);
+    everyPosition(hash, filter, start, (position) => {
+      positions.push(position);
+      return true;
+    });
     this.#stored.setBits(positions, index, filter);
     this.#header = { ...header, filters: header.filters.with(index, filter) };
     return "added";
@@ -54,12 +56,14 @@ export class BloomItems {
 
   #hasHash(hash: ItemHash): boolean {
     // Search from the last sub-filter backwards, because it has the most items.
+    const { filters } = this.#header;
     let start = totalOf(this.#header, "bytes");
     const hasBit = this.#stored.bits();
-    return this.#header.filters.findLast((filter) => {
-      start -= filter.bytes;
-      return everyPosition(hash, filter, start, hasBit);
-    }) !== undefined;
+    for (let at = filters.length - 1; at >= 0; at--) {
+      start -= filters[at].bytes;
+      if (everyPosition(hash, filters[at], start, hasBit)) return true;
+    }
+    return false;
   }
 }
 

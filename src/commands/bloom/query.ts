@@ -46,7 +46,8 @@ function info(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length === 2) return new MapReply([...fields.values()]);
   const field = fields.get(optionName(argv[2]));
   if (field === undefined) return new ErrorReply("Invalid information value");
-  return new ByProtocolReply([field[1]], new MapReply([field]));
+  const [, value] = field;
+  return new ByProtocolReply([value], new MapReply([field]));
 }
 
 /** BF.DEBUG key */

@@ -251,8 +251,9 @@ export function savePoints(): ConfigType {
   return {
     parse: (text) => {
       const numbers = text.split(" ").filter((number) => number !== "");
-      const isValid = numbers.length % 2 === 0 &&
-        numbers.every((each, i) => /^\d{1,9}$/.test(each) && (i % 2 === 1 || Number(each) > 0));
+      const seconds = numbers.filter((_, at) => at % 2 === 0);
+      const isValid = numbers.length % 2 === 0 && numbers.every((each) => /^\d{1,9}$/.test(each)) &&
+        seconds.every((each) => Number(each) > 0);
       return isValid ? { value: numbers.join(" ") } : { error: "Invalid save parameters" };
     },
   };

@@ -255,11 +255,13 @@ function cellsAround(cell: Cell, bounds: Area): (Cell | undefined)[] {
   const area = areaOf(cell);
   const wantsAll = cell.step < 2;
   // A neighbour is useless on a side where the cell itself already reaches beyond the bounds.
-  const isWanted = (right: number, up: number) =>
-    wantsAll || !((up < 0 && area.minLatitude < bounds.minLatitude) ||
-      (up > 0 && area.maxLatitude > bounds.maxLatitude) ||
-      (right < 0 && area.minLongitude < bounds.minLongitude) ||
-      (right > 0 && area.maxLongitude > bounds.maxLongitude));
+  const isUseless = (right: number, up: number) =>
+    (up < 0 && area.minLatitude < bounds.minLatitude) ||
+    (up > 0 && area.maxLatitude > bounds.maxLatitude) ||
+    (right < 0 && area.minLongitude < bounds.minLongitude) ||
+    (right > 0 && area.maxLongitude > bounds.maxLongitude);
   const offsets = [[0, 0], [0, 1], [0, -1], [1, 0], [-1, 0], [1, 1], [-1, 1], [1, -1], [-1, -1]];
-  return offsets.map(([right, up]) => isWanted(right, up) ? neighbour(cell, right, up) : undefined);
+  return offsets.map(([right, up]) =>
+    wantsAll || !isUseless(right, up) ? neighbour(cell, right, up) : undefined
+  );
 }

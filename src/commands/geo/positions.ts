@@ -86,6 +86,7 @@ export function positionReply({ longitude, latitude }: Position, version: number
 /** A distance with four decimals. NaN and infinity give the same text as in Redis. */
 export function formatDistance(distance: number): Bytes {
   const scaled = distance * 10_000;
+  // Redis converts to a 64-bit integer, which gives the lowest one for these values.
   if (!(scaled < 2 ** 63)) return "-922337203685477.5808";
   const digits = BigInt(roundHalfEven(scaled)).toString().padStart(5, "0");
   return `${digits.slice(0, -4)}.${digits.slice(-4)}`;

@@ -178,7 +178,8 @@ function parseFixed(
 ): ErrorReply | undefined {
   if (fixed === undefined) return undefined;
   if (fixed === "member" && zset === undefined) {
-    [request.from, request.size] = [NOWHERE, NO_SIZE];
+    request.from = NOWHERE;
+    request.size = NO_SIZE;
     return undefined;
   }
   const from = fixed === "position"
@@ -187,7 +188,8 @@ function parseFixed(
   if (from instanceof ErrorReply) return from;
   const size = parseRadius(argv, fixed === "position" ? 4 : 3);
   if (size instanceof ErrorReply) return size;
-  [request.from, request.size] = [from, size];
+  request.from = from;
+  request.size = size;
   return undefined;
 }
 
@@ -248,13 +250,16 @@ function parseShapeOption(
   if (name === "bypolygon" && version >= SINCE.redis88Options && remainingArgs >= 2 && !hasShape) {
     const polygon = parsePolygon(argv, at + 1);
     if (polygon instanceof ErrorReply) return polygon;
-    [request.polygon, request.from, request.size] = [polygon, centerOf(polygon), NO_SIZE];
+    request.polygon = polygon;
+    request.from = centerOf(polygon);
+    request.size = NO_SIZE;
     return 2 + 2 * polygon.length;
   }
   if (name === "frommember" && remainingArgs >= 1 && (from === undefined || isFromMember)) {
     const position = zset === undefined ? NOWHERE : memberPosition(zset, argv[at + 1]);
     if (position === undefined) return NO_MEMBER;
-    [request.from, request.isFromMember] = [position, true];
+    request.from = position;
+    request.isFromMember = true;
     return 2;
   }
   if (name === "fromlonlat" && remainingArgs >= 2 && !isFromMember) {
@@ -266,8 +271,9 @@ function parseShapeOption(
   const isBox = name === "bybox";
   if (name !== "byradius" && !isBox) return 0;
   if (remainingArgs < (isBox ? 3 : 2)) return 0;
-  const hasOtherShape = size !== undefined && (size.radius === undefined) !== isBox;
-  if (hasOtherShape) return 0;
+  // A repeated option replaces the earlier one, but a box and a radius exclude each other.
+  const wasBox = size?.radius === undefined;
+  if (size !== undefined && wasBox !== isBox) return 0;
   const parsed = isBox ? parseBox(argv, at + 1) : parseRadius(argv, at + 1);
   if (parsed instanceof ErrorReply) return parsed;
   request.size = parsed;

@@ -63,7 +63,7 @@ interface Options {
   /** Undefined without such an option. */
   expireAtMs: number | undefined;
   /** Whether the option without a time was given: PERSIST for HGETEX, KEEPTTL for HSETEX. */
-  keep: boolean;
+  hasTimelessOption: boolean;
   condition: "fnx" | "fxx" | undefined;
   /** Valkey's condition on whether the key exists. */
   keyCondition: "nx" | "xx" | undefined;
@@ -80,7 +80,7 @@ export function parseOptions(
 ): Options | ErrorReply {
   const options: Options = {
     expireAtMs: undefined,
-    keep: false,
+    hasTimelessOption: false,
     condition: undefined,
     keyCondition: undefined,
     fields: undefined,
@@ -90,11 +90,11 @@ export function parseOptions(
     const name = parser.takeName();
     const unit = EXPIRY_UNITS.get(name);
     if (unit !== undefined || name === (isSetEx ? "keepttl" : "persist")) {
-      if (options.keep || options.expireAtMs !== undefined) {
+      if (options.hasTimelessOption || options.expireAtMs !== undefined) {
         return isSetEx ? ONE_OF_SETEX : ONE_OF_GETEX;
       }
       if (unit === undefined) {
-        options.keep = true;
+        options.hasTimelessOption = true;
         continue;
       }
       if (parser.isDone) return MISSING_TIME;
@@ -126,7 +126,7 @@ function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (existing instanceof ErrorReply) return existing;
   const options = parseOptions(context, argv, "hgetex", /* isSetEx */ false);
   if (options instanceof ErrorReply) return options;
-  const { fields = [], expireAtMs, keep: persists } = options;
+  const { fields = [], expireAtMs, hasTimelessOption: persists } = options;
   if (existing === undefined) return fields.map(() => null);
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
@@ -158,8 +158,9 @@ function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (options instanceof ErrorReply) return options;
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  const { fields = [], expireAtMs, keep: keepsTtl, condition, keyCondition } = options;
-  if (keyCondition !== undefined && (hash.size > 0) !== (keyCondition === "xx")) return 0;
+  const { fields = [], expireAtMs, hasTimelessOption: keepsTtl, condition, keyCondition } = options;
+  if (keyCondition === "xx" && hash.size === 0) return 0;
+  if (keyCondition === "nx" && hash.size > 0) return 0;
   for (let at = 0; condition !== undefined && at < fields.length; at += 2) {
     const exists = findField(context, hash, fields[at]) !== undefined;
     if (exists !== (condition === "fxx")) return 0;

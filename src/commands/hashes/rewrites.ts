@@ -21,7 +21,7 @@ export function rewriteExpiries(
   context: DataContext,
 ): Commands {
   const key = argv[1];
-  const names = namedFields(argv, /* width */ 1);
+  const names = namedFields(argv, /* argsPerField */ 1);
   const { present, removal } = currentFields(context, key, names, /* withValues */ false);
   const persistent = present.filter(({ expireAtMs }) => expireAtMs === NO_EXPIRY);
   const persist = persistent.length === 0 ? [] : [["HPERSIST", key, ...fieldList(persistent)]];
@@ -34,7 +34,7 @@ export function rewriteSetFields(
   _: Reply,
   context: DataContext,
 ): Commands {
-  return rewriteFields(context, argv[1], namedFields(argv, /* width */ 2));
+  return rewriteFields(context, argv[1], namedFields(argv, /* argsPerField */ 2));
 }
 
 /** Replicates HINCRBYFLOAT as the current value and expiry of its field. */
@@ -56,10 +56,10 @@ function rewriteFields(
   return [...setCommands(key, present), ...removal];
 }
 
-/** The names in `FIELDS count …` of a valid request. `width`: the arguments per field. */
-function namedFields(argv: readonly Bytes[], width: number): readonly Bytes[] {
+/** The names in `FIELDS count …` of a valid request. */
+function namedFields(argv: readonly Bytes[], argsPerField: number): readonly Bytes[] {
   const at = argv.findIndex((arg, i) => i >= 2 && optionName(arg) === "fields");
-  return Array.from({ length: Number(argv[at + 1]) }, (_, i) => argv[at + 2 + i * width]);
+  return Array.from({ length: Number(argv[at + 1]) }, (_, i) => argv[at + 2 + i * argsPerField]);
 }
 
 /**

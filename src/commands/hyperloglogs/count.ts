@@ -33,6 +33,11 @@ const NOT_SPARSE = err("HLL encoding is not sparse");
 const DENSE = new Status("dense");
 const SPARSE = new Status("sparse");
 
+/** The work of hashing an element and finding its register, besides half a unit for each byte. */
+const ELEMENT_UNITS = 40;
+/** The work of reading all registers of a value. */
+const REGISTERS_UNITS = REGISTERS / 8;
+
 /** Returns the HyperLogLog at a key; undefined when the key does not exist. */
 function findHll(context: DataContext, key: Bytes): HyperLogLog | ErrorReply | undefined {
   const record = context.find(key);
@@ -56,7 +61,9 @@ function store(context: DataContext, key: Bytes, hll: HyperLogLog): void {
 /** PFADD key [element ...] */
 function pfadd(context: DataContext, argv: readonly Bytes[]): Reply {
   // Charge extra, because the hash is slow and a sparse value is searched from its start.
-  context.ops.work.charge(argv.reduce((units, { length }) => units + 40 + length / 2, 0));
+  context.ops.work.charge(
+    argv.reduce((units, { length }) => units + ELEMENT_UNITS + length / 2, 0),
+  );
   if (pfaddNoop(context, argv) !== undefined) return 0;
   const found = findHll(context, argv[1]);
   if (found instanceof ErrorReply) return found;
@@ -93,7 +100,7 @@ function pfcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length === 2) {
     const record = context.find(argv[1]);
     if (record === undefined) return 0;
-    context.ops.work.spend(REGISTERS / 8);
+    context.ops.work.spend(REGISTERS_UNITS);
     if (record.value !== "" && record.value === lastCount.value) return lastCount.cardinality;
     const hll = hllOf(context, record);
     if (hll instanceof ErrorReply) return hll;
@@ -164,7 +171,7 @@ function unionOf(context: DataContext, argv: readonly Bytes[]): Union | ErrorRep
     if (hll === undefined) continue;
     if (hll.isDense) anyDense = true;
     const others = hll.registers();
-    context.ops.work.spend(REGISTERS / 8);
+    context.ops.work.spend(REGISTERS_UNITS);
     for (let at = 0; at < REGISTERS; at++) registers[at] = Math.max(registers[at], others[at]);
   }
   return { registers, anyDense };

@@ -16,6 +16,9 @@ const ENCODING_AT = 4;
 const CACHE_AT = 8;
 /** The flag of a stale cache, in the header's last byte. */
 const STALE = 0x80;
+// The first two bits of a sparse run. A short run of zeros has neither.
+const COUNT_RUN = 0x80;
+const LONG_ZERO_RUN = 0x40;
 const REGISTER_BITS = 6;
 const REGISTER_MASK = 63;
 const DENSE = 0;
@@ -92,9 +95,11 @@ function denseCount(index: number, byte: number, next: number): number {
 
 /** The run that begins with these bytes. The comment of `HyperLogLog` gives the encoding. */
 function runOf(byte: number, next: number): Run {
-  const isLong = byte >= 0x40 && byte < 0x80;
-  const count = byte >= 0x80 ? ((byte >> 2) & 31) + 1 : 0;
-  let length = byte >= 0x80 ? byte & 3 : byte;
+  // Counts and lengths are stored minus one.
+  const hasCount = byte >= COUNT_RUN;
+  const isLong = !hasCount && byte >= LONG_ZERO_RUN;
+  const count = hasCount ? ((byte >> 2) & 0x1f) + 1 : 0;
+  let length = hasCount ? byte & 0x03 : byte;
   if (isLong) length = ((byte & 0x3f) << 8) | next;
   return { bytes: isLong ? 2 : 1, count, length: length + 1 };
 }
@@ -336,9 +341,9 @@ export class HyperLogLog {
 /** Encodes a run; returns no bytes for an empty run. */
 function encodeRun(count: number, length: number): number[] {
   if (length === 0) return [];
-  if (count > 0) return [0x80 | ((count - 1) << 2) | (length - 1)];
+  if (count > 0) return [COUNT_RUN | ((count - 1) << 2) | (length - 1)];
   if (length <= ZERO_RUN_MAX) return [length - 1];
-  return [0x40 | ((length - 1) >> 8), (length - 1) & 0xff];
+  return [LONG_ZERO_RUN | ((length - 1) >> 8), (length - 1) & 0xff];
 }
 
 /**

@@ -114,7 +114,7 @@ function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
       if (array.length === 0) return null;
       const at = Math.max(0, Math.min(array.length - 1, fromStart(index, array.length)));
       const text = writeJson(array[at]);
-      splice(json, location, at, 1);
+      splice(json, location, at, /* count */ 1);
       return text;
     },
   });

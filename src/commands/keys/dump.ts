@@ -160,21 +160,18 @@ interface RestoreOptions {
   use: { readonly idleS?: number; readonly uses?: number } | undefined;
 }
 
-/** Parses the options of RESTORE. */
+/** Parses the options of RESTORE. IDLETIME and FREQ exclude each other. */
 function parseOptions(argv: readonly Bytes[]): RestoreOptions | ErrorReply {
   const options: RestoreOptions = { replace: false, absolute: false, use: undefined };
-  let usageOption: string | undefined;
   for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
     if (parser.accept("replace")) options.replace = true;
     else if (parser.accept("absttl")) options.absolute = true;
-    else if (usageOption !== "freq" && parser.accept("idletime", 1)) {
-      usageOption = "idletime";
+    else if (options.use?.uses === undefined && parser.accept("idletime", 1)) {
       const idleS = parseOffset(parser.take());
       if (idleS === undefined) return NOT_INTEGER;
       if (idleS < 0) return NEGATIVE_IDLE_TIME;
       options.use = { idleS };
-    } else if (usageOption !== "idletime" && parser.accept("freq", 1)) {
-      usageOption = "freq";
+    } else if (options.use?.idleS === undefined && parser.accept("freq", 1)) {
       const uses = parseOffset(parser.take());
       if (uses === undefined) return NOT_INTEGER;
       if (uses < 0 || uses > 255) return NO_FREQUENCY;

@@ -38,7 +38,7 @@ function* optionsOf(argv: readonly Bytes[]): Generator<OptionSpan> {
 }
 
 /** Returns the keys that a request names. */
-export function migratedKeys(argv: readonly Bytes[]): readonly Bytes[] {
+function migratedKeys(argv: readonly Bytes[]): readonly Bytes[] {
   for (const { name, at } of optionsOf(argv)) {
     if (name === "keys") return argv[3] === "" ? argv.slice(at + 1) : [];
   }

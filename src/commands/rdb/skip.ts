@@ -63,7 +63,7 @@ export function elementSkipper(reader: Reader, type: number): () => void {
     case RDB_TYPE.listQuicklist:
       return () => reader.skipString();
     case RDB_TYPE.hash:
-      return () => skipPair(reader, 0);
+      return () => skipPair(reader);
     case RDB_TYPE.zset:
       return () => {
         reader.skipString();
@@ -84,7 +84,7 @@ export function elementSkipper(reader: Reader, type: number): () => void {
     case RDB_TYPE.hashWithExpiries:
       return () => {
         reader.wideLength();
-        skipPair(reader, 0);
+        skipPair(reader);
       };
     default:
       throw unknownType(type);
@@ -96,7 +96,7 @@ function unknownType(type: number): BadDump {
 }
 
 /** Skips two strings, and the bytes after them. */
-function skipPair(reader: Reader, bytesAfter: number): void {
+function skipPair(reader: Reader, bytesAfter = 0): void {
   reader.skipString();
   reader.skipString();
   reader.skip(bytesAfter);
@@ -111,7 +111,7 @@ function repeat(reader: Reader, skip: () => void): void {
 function skipStream(reader: Reader, type: number): void {
   const isFirstFormat = type === RDB_TYPE.streamListpacks;
   // The nodes, each an id and a listpack; then the number of entries.
-  repeat(reader, () => skipPair(reader, 0));
+  repeat(reader, () => skipPair(reader));
   reader.countSkipped(Number(reader.wideLength()) * ITEM_BYTES);
   // The last id; then the first one, the greatest deleted one, and a counter.
   skipLengths(reader, isFirstFormat ? 2 : 7);

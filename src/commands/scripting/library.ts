@@ -61,9 +61,8 @@ function parseHead(code: Bytes): { name: Bytes; length: number } | ErrorReply {
   }
   if (name === undefined) return err("Library name was not given");
   if (!/^[A-Za-z0-9_]+$/.test(name)) return BAD_NAME;
-  if (engine.slice(2).toLowerCase() !== "lua") {
-    return errQuoting(`Engine '${engine.slice(2)}' not found`);
-  }
+  const engineName = engine.slice("#!".length);
+  if (engineName.toLowerCase() !== "lua") return errQuoting(`Engine '${engineName}' not found`);
   return { name, length };
 }
 
@@ -92,18 +91,21 @@ function functionsOf(
  */
 function decodeFunctions(bytes: Bytes, meter?: WorkMeter): LibraryFunction[] | ErrorReply {
   const functions: { name: Bytes; description: Bytes | null; flags: Bytes[] }[] = [];
-  let followsName = false;
+  let expectsDescription = false;
   meter?.memory.hold(LIBRARY_BYTES + bytes.length);
   for (const [tag, text] of decodeTagged(bytes)) {
     if (tag === "*") {
       meter?.memory.hold(FUNCTION_BYTES);
       functions.push({ name: text, description: null, flags: [] });
+      expectsDescription = true;
+      continue;
     }
     const last = functions.at(-1);
     assert(last !== undefined, "a function's name comes first");
-    if (tag !== "*" && followsName) last.description = tag === "$" ? text : null;
-    else if (tag === "$" && !last.flags.includes(text)) last.flags.push(text);
-    followsName = tag === "*";
+    const isString = tag === "$";
+    if (expectsDescription) last.description = isString ? text : null;
+    else if (isString && !last.flags.includes(text)) last.flags.push(text);
+    expectsDescription = false;
   }
   if (functions.length === 0) return err("No functions registered");
   for (const each of functions) each.flags = SCRIPT_FLAGS.filter((f) => each.flags.includes(f));

@@ -88,16 +88,14 @@ export class ScriptSurroundings {
   }
 
   librariesOf(tenant: TenantId): Libraries {
-    let libraries = this.#libraries.get(tenant);
-    if (libraries === undefined) {
-      libraries = new Libraries(tenant, this.#libraryTable, () => {
-        this.#evictLibraries(tenant);
-        return this.engine;
-      });
-      this.#libraries.set(tenant, libraries);
-    }
-    return libraries;
+    return this.#libraries.getOrInsertComputed(tenant, this.#makeLibraries);
   }
+
+  readonly #makeLibraries = (tenant: TenantId): Libraries =>
+    new Libraries(tenant, this.#libraryTable, () => {
+      this.#evictLibraries(tenant);
+      return this.engine;
+    });
 
   /**
    * Evicts the registered functions of other tenants while the total exceeds the limit. As after a

@@ -1,8 +1,11 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { CommandError, fail } from "../command_error.ts";
-import { errQuoting, quoted } from "../help.ts";
+import { errQuoting, quoted, QUOTED_BYTES_MAX } from "../help.ts";
 import { parseDouble } from "../numbers/double.ts";
+
+/** Longer than any keyword. Only this much of an argument is converted to upper case. */
+const KEYWORD_LENGTH_MAX = 64;
 
 /** An error without an error code, like the errors of RediSearch. */
 export function withoutCode(text: Bytes): ErrorReply {
@@ -11,7 +14,7 @@ export function withoutCode(text: Bytes): ErrorReply {
 
 /** Quotes a client's argument for an error message. */
 export function quoteArgument(arg: Bytes): Bytes {
-  return `'${quoted(arg, 128)}'`;
+  return `'${quoted(arg, QUOTED_BYTES_MAX)}'`;
 }
 
 /** The error for an option that RediSearch has and Balsa does not. */
@@ -35,7 +38,7 @@ export class Arguments {
 
   /** The next argument in upper case, without consuming it. "" at the end. */
   peek(): string {
-    return this.#argv[this.#at]?.slice(0, 64).toUpperCase() ?? "";
+    return this.#argv[this.#at]?.slice(0, KEYWORD_LENGTH_MAX).toUpperCase() ?? "";
   }
 
   /** Consumes the next argument if it is this keyword. */
@@ -53,7 +56,7 @@ export class Arguments {
 
   /** Consumes the next argument, and returns it in upper case. */
   keyword(option: string): string {
-    return this.text(option).slice(0, 64).toUpperCase();
+    return this.text(option).slice(0, KEYWORD_LENGTH_MAX).toUpperCase();
   }
 
   number(option: string, min = -Infinity, max = Infinity): number {
@@ -96,7 +99,8 @@ export class Arguments {
 
   /** Consumes ASC or DESC if it comes next. Returns 1 for ascending (the default), or -1. */
   direction(): 1 | -1 {
-    return !this.accept("ASC") && this.accept("DESC") ? -1 : 1;
+    if (this.accept("ASC")) return 1;
+    return this.accept("DESC") ? -1 : 1;
   }
 
   /** Consumes a count of at most `max`, followed by that many arguments. */

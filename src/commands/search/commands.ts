@@ -53,7 +53,7 @@ function indexRefusal(
  * Defines a command that changes index definitions. It is allowed while the cluster replicates from
  * a Redis server.
  */
-export function indexWrite(
+function indexWrite(
   name: string,
   arity: number,
   run: DataRun,

@@ -193,8 +193,7 @@ class FusedMatches implements Matches {
     const matchesById = new Map<number, { id: number; score: number; row: Row }>();
     for (const [at, ranking] of rankings.entries()) {
       for (const [rank, [id, score]] of ranking.entries()) {
-        const match = matchesById.get(id) ?? { id, score: 0, row: new Map() };
-        matchesById.set(id, match);
+        const match = matchesById.getOrInsertComputed(id, () => ({ id, score: 0, row: new Map() }));
         match.score += isLinear ? weights[at] * score : 1 / (constant + rank + 1);
         if (scoreNames[at] !== undefined) match.row.set(scoreNames[at], score);
         if (this.#showsScore) match.row.set(combinedName, match.score);

@@ -31,7 +31,8 @@ export function parseOperators<Term, Operation>(
     for (let left = expression(level + 1);;) {
       const found = levels[level].find(([symbol]) => reader.match(symbol) !== undefined);
       if (found === undefined) return left;
-      left = grammar.combine(found[1], left, expression(isRightToLeft ? level : level + 1));
+      const [, operator] = found;
+      left = grammar.combine(operator, left, expression(isRightToLeft ? level : level + 1));
     }
   }
 

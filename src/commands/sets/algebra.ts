@@ -69,11 +69,14 @@ function addInOrder(writer: BulkWriter, members: MemberBatch, order: Int32Array)
 /** SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key ...] */
 function storeHandler(event: Bytes, combination: Combination): DataRun {
   return (context, argv) => {
-    const sets = setsAt(context, argv.slice(2));
+    const [, destination] = argv;
+    const sourceKeys = argv.slice(2);
+    const sets = setsAt(context, sourceKeys);
     if (sets instanceof ErrorReply) return sets;
     const inputs = inputsOf(combination, sets);
-    const destinationInput = sets[argv.slice(2).indexOf(argv[1])];
-    return storeCombination(context, { key: argv[1], type: "set", event }, {
+    // Undefined unless the destination is also a source.
+    const destinationInput = sets[sourceKeys.indexOf(destination)];
+    return storeCombination(context, { key: destination, type: "set", event }, {
       combination,
       inputs,
       destinationInput,

@@ -95,7 +95,7 @@ function fullInfo(
   context: DataContext,
 ): readonly (readonly [Reply, Reply])[] {
   const entries = firstReplies(stream.range(ID_ZERO, ID_MAX), count, (entry) => {
-    context.chargeRow(2);
+    context.chargeRow(/* items */ 2);
     if (context.version >= SINCE.countedCopies) context.collectReply(entry.words);
     return entryReply(entry);
   });
@@ -112,7 +112,7 @@ function fullGroup(
   const { wall: { offsetMs: wallOffsetMs }, version } = context;
   context.chargeRow(MAP_ITEMS);
   const pending = firstReplies(group.pendingFrom(ID_ZERO), count, (each) => {
-    context.chargeRow(4);
+    context.chargeRow(/* items */ 4);
     const consumer = context.chargeLongText(each.consumer ?? "");
     return [idText(each), consumer, ...deliveryFields(each, wallOffsetMs)];
   });
@@ -139,7 +139,7 @@ function fullConsumer(
   const { seenAtMs, activeAtMs } = consumer;
   context.chargeRow(MAP_ITEMS);
   const pending = firstReplies(group.pendingFrom(ID_ZERO, consumer.name), count, (each) => {
-    context.chargeRow(3);
+    context.chargeRow(/* items */ 3);
     return [idText(each), ...deliveryFields(each, wallOffsetMs)];
   });
   return new MapReply([

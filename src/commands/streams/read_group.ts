@@ -159,7 +159,7 @@ function sourceId(
  * Returns the entries of one stream for a consumer; undefined, without any change, if there are
  * none or no more may be returned.
  */
-export function readSource(
+function readSource(
   context: DataContext,
   { group: groupName, consumer, noAck, claimMs }: ReadRequest,
   key: Bytes,

@@ -121,7 +121,7 @@ function deleteEach(
 }
 
 /** Parses the arguments after the key and the group. If IDS is repeated, the last one applies. */
-export function parseDeletion(
+function parseDeletion(
   argv: readonly Bytes[],
   start: number,
 ): { readonly references: References; readonly ids: readonly Bytes[] } | ErrorReply {

@@ -87,8 +87,7 @@ function setNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefine
   const { condition, get, unit, expiry } = options;
   if (condition !== "nx" && condition !== "xx") return undefined;
   const record = context.find(argv[1]);
-  const isMet = (record === undefined) === (condition === "nx");
-  if (isMet) return undefined;
+  if (meetsCondition(record, options)) return undefined;
   if (unit !== undefined && parseExpiry(expiry, unit, context, "set") instanceof ErrorReply) {
     return undefined;
   }
@@ -336,8 +335,7 @@ function mget(context: DataContext, argv: readonly Bytes[]): Reply {
     if (record !== undefined) context.chargeReply(lengthOf(record));
     if (record?.long !== undefined) {
       assembled ??= new Map();
-      if (!assembled.has(key)) assembled.set(key, record.value);
-      values.push(assembled.get(key) as Bytes);
+      values.push(assembled.getOrInsertComputed(key, () => record.value));
       continue;
     }
     values.push(record !== undefined && record.type === "string" ? record.value : null);

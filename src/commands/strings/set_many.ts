@@ -54,6 +54,7 @@ function withoutRelativeExpiries(argv: readonly Bytes[], optionsAt: number): rea
   if (!names.includes("pxat")) return argv;
   const isRelative = (at: number) =>
     names[at - optionsAt] === "ex" || names[at - optionsAt] === "px";
+  // Drop each such option, and its operand.
   return argv.filter((_, at) => !isRelative(at) && !isRelative(at - 1));
 }
 

@@ -36,6 +36,8 @@ const TYPE = "TDIS-TYPE";
 const DEFAULT_COMPRESSION = 100;
 /** The number of centroids that an estimate passes for one unit of work. */
 const CENTROIDS_PER_UNIT = 8;
+/** What RedisBloom reports as the memory of a t-digest besides its centroids. */
+const REDIS_HEADER_BYTES = 80;
 
 interface Contents {
   readonly compression: number;
@@ -232,7 +234,7 @@ function info(context: DataContext, argv: readonly Bytes[]): Reply {
     "Unmerged weight": digest.unmergedWeight,
     "Observations": digest.total,
     "Total compressions": digest.compressions,
-    "Memory usage": 80 + capacity * CENTROID_BYTES,
+    "Memory usage": REDIS_HEADER_BYTES + capacity * CENTROID_BYTES,
   });
 }
 
@@ -242,10 +244,13 @@ function read(reader: Reader, version: number): Contents {
   const compression = double();
   const min = double();
   const max = double();
-  // The first of these four fields is the capacity.
-  const [, count, unmergedCount, compressions] = [0, 1, 2, 3].map(unsigned);
-  // The weights follow from the centroids.
-  for (let field = 0; field < 2; field++) double();
+  unsigned(); // The capacity.
+  const count = unsigned();
+  const unmergedCount = unsigned();
+  const compressions = unsigned();
+  // The merged and the unmerged weight follow from the centroids.
+  double();
+  double();
   // False in earlier versions of the state machine, which reject some dumps that Redis loads.
   const { readsAllModuleForms: readsAll } = reader;
   const isValid = version === 0 && Number.isInteger(compression) && compression > 0 &&

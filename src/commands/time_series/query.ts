@@ -98,8 +98,8 @@ function parseTimes(options: Options): number[] | undefined {
 /** TS.RANGE and TS.REVRANGE key fromTimestamp toTimestamp [option ...] */
 export function rangeQuery(isReverse: boolean): Query {
   return (argv) => {
-    const options = new Options(argv, 4);
-    const range = parseRange(options, 2, isReverse);
+    const options = new Options(argv, /* from */ 4);
+    const range = parseRange(options, /* at */ 2, isReverse);
     return function* (context) {
       const series = existingSeries(context, argv[1]);
       const latest = options.has("latest") ? latestOf(context, series) : undefined;

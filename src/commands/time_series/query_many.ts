@@ -171,17 +171,17 @@ function* reduceGroups(
     const byTime = new Map<number, Bucket>();
     for (const { data: { times, values } } of members) {
       for (const [at, time] of times.entries()) {
-        if (!byTime.has(time)) {
+        const bucket = byTime.getOrInsertComputed(time, () => {
           context.hold(BUCKET_BYTES);
-          byTime.set(time, new Bucket(time));
-        }
-        byTime.get(time)!.add(time, values[at]);
+          return new Bucket(time);
+        });
+        bucket.add(time, values[at]);
         if (context.shouldYield()) yield;
       }
     }
     const order = isReverse ? -1 : 1;
-    const times = (yield* sortInSlices([...byTime.keys()], (a, b) => (a - b) * order, context))
-      .slice(0, count);
+    const allTimes = yield* sortInSlices([...byTime.keys()], (a, b) => (a - b) * order, context);
+    const times = allTimes.slice(0, count);
     const values = times.map((time) => {
       const bucket = byTime.get(time)!;
       return reducer === "sum" && bucket.count === 0 ? NaN : bucket.valueOf(reducer);

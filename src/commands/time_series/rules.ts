@@ -45,9 +45,12 @@ export interface Rule extends Grid {
   before: Sample | undefined;
 }
 
+/** The stored time of `before` if there is no such sample. */
+const NO_TIME = -1;
+
+/** The stored numbers are five of the rule itself, and then those of its open bucket, if any. */
 export function readRule({ position, destination, numbers }: StoredRule): Rule {
-  const [aggregator, durationMs, alignment, time, value] = numbers;
-  const openNumbers = numbers.slice(5);
+  const [aggregator, durationMs, alignment, time, value, ...openNumbers] = numbers;
   return {
     position,
     destination,
@@ -61,7 +64,7 @@ export function readRule({ position, destination, numbers }: StoredRule): Rule {
 
 export function toStoredRule(rule: Rule): StoredRule {
   const { position, destination, aggregator, durationMs, alignment, open, before } = rule;
-  const { time, value } = before ?? { time: -1, value: 0 };
+  const { time, value } = before ?? { time: NO_TIME, value: 0 };
   const numbers = [AGGREGATORS.indexOf(aggregator), durationMs, alignment, time, value];
   return { position, destination, numbers: numbers.concat(open?.numbers ?? []) };
 }
@@ -90,8 +93,10 @@ export function sourceOf(keys: KeyLookup, series: PagedSeries): [PagedSeries, Ru
 
 /** The sample that the open bucket of its source would add to a series now. */
 export function latestOf(keys: KeyLookup, series: PagedSeries): Sample | undefined {
-  const { open, aggregator } = sourceOf(keys, series)?.[1] ?? {};
-  if (aggregator === undefined || !open?.hasSamplesFor(aggregator)) return undefined;
+  const [, rule] = sourceOf(keys, series) ?? [];
+  if (rule === undefined) return undefined;
+  const { open, aggregator } = rule;
+  if (!open?.hasSamplesFor(aggregator)) return undefined;
   return { time: Math.max(0, open.start), value: open.valueOf(aggregator) };
 }
 

@@ -23,6 +23,7 @@ import { quantize } from "./quantize.ts";
 const APPROXIMATE_SIZE_MIN = 1000;
 /** The initial number of candidates kept beyond COUNT, in case some are removed mid-search. */
 const SPARE_CANDIDATES = 8;
+const COUNT_DEFAULT = 10;
 /** The approximate memory of a found element, without its strings. */
 const NEIGHBOR_BYTES = 4 * REPLY_STRING_BYTES;
 
@@ -150,7 +151,7 @@ function directionOf(set: PagedVectorSet, origin: Bytes | Float32Array): Float32
 function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const args = new Arguments(argv, 2);
   const origin = args.accept("ELE") ? args.text("ELE") : parseVectorArg(args);
-  let count = 10;
+  let count = COUNT_DEFAULT;
   let distanceMax = Infinity;
   let isExact = false;
   let withScores = false;
@@ -197,9 +198,8 @@ function vlinks(
   local: LocalContext,
   [, key, name, option, extraArg]: readonly Bytes[],
 ): Reply | Promise<Reply> {
-  if (extraArg !== undefined || (option ?? "WITHSCORES").toUpperCase() !== "WITHSCORES") {
-    fail("syntax error");
-  }
+  const isUnknownOption = option !== undefined && option.toUpperCase() !== "WITHSCORES";
+  if (isUnknownOption || extraArg !== undefined) fail("syntax error");
   return readSet(local, key, null, function* (context, set) {
     const id = set.idOf(name);
     if (id === 0) return null;

@@ -109,6 +109,7 @@ function compare(a: JsonValue, comparison: Comparison, b: JsonValue): boolean {
 function isSame(a: JsonValue, b: JsonValue): boolean {
   const [x, y] = [numberOf(a), numberOf(b)];
   if (x === undefined || y === undefined) return areEqual(a, b);
+  // `===` would tell a bigint from an equal number.
   return !(x < y) && !(x > y);
 }
 

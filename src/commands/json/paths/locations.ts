@@ -18,12 +18,7 @@ function treeOf(matches: readonly Match[], repeats?: Map<number, number>): Branc
     let branch = root;
     for (const step of locationOf(match)) {
       branch.children ??= new Map();
-      let next = branch.children.get(step);
-      if (next === undefined) {
-        next = { children: undefined, match: undefined };
-        branch.children.set(step, next);
-      }
-      branch = next;
+      branch = branch.children.getOrInsert(step, { children: undefined, match: undefined });
     }
     if (branch.match === undefined) branch.match = index;
     else repeats?.set(index, branch.match);

@@ -138,8 +138,10 @@ export class Aggregation implements StepContext {
       const candidate = new Candidate(index, id);
       if (!candidate.exists) continue;
       const { key } = candidate.document;
-      if (!this.#context.seesAllKeys && !this.#context.isVisible(key)) continue;
-      if (!this.#context.seesAllKeys) candidate.dropExpiredFields();
+      if (!this.#context.seesAllKeys) {
+        if (!this.#context.isVisible(key)) continue;
+        candidate.dropExpiredFields();
+      }
       const row = rowOf(candidate);
       const source = loadsAll || loadedProperties.size > 0 ? index.source(key)! : undefined;
       const add = (name: Bytes, property: Bytes, text: Bytes | undefined) => {

@@ -17,6 +17,7 @@ const TIME_FORMAT_BYTES_MAX = 256 * 1024;
 /** The maximum number of parts that `split` returns. */
 const PARTS_MAX = 500_000;
 const DAY_S = 86_400;
+const FORMAT_ARGUMENTS_MAX = 64;
 
 function numberFunction(run: (number: number) => number): Builtin {
   return [1, 1, ([value]) => run(toNumber(value))];
@@ -63,7 +64,7 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
     3,
     (text, [separators = ",", stripped = " "]) => split(text, toText(separators), toText(stripped)),
   ),
-  format: ofText(1, 64, format),
+  format: ofText(1, FORMAT_ARGUMENTS_MAX, format),
   minute: timeFunction((_, seconds) => seconds - seconds % 60),
   hour: timeFunction((_, seconds) => seconds - seconds % 3600),
   day: timeFunction((_, seconds) => seconds - seconds % DAY_S),

@@ -271,9 +271,7 @@ export class SearchCatalog implements KeyObserver {
 }
 
 function addKey(keysOf: Map<SearchIndex, Set<Bytes>>, index: SearchIndex, key: Bytes): void {
-  const keys = keysOf.get(index);
-  if (keys === undefined) keysOf.set(index, new Set([key]));
-  else keys.add(key);
+  keysOf.getOrInsertComputed(index, () => new Set()).add(key);
 }
 
 function treeName({ db, name }: Definition): Bytes {

@@ -237,7 +237,9 @@ export class SearchIndex {
         size.values += values.length;
         size.terms += new Set(values).size;
       }
-      for (const [{ dimensions }, { length }] of vectors) size.bytes += 4 * dimensions * length;
+      for (const [field, fieldVectors] of vectors) {
+        size.bytes += Float32Array.BYTES_PER_ELEMENT * field.dimensions * fieldVectors.length;
+      }
     } catch (error) {
       if (!(error instanceof IndexingError || error instanceof PathError)) throw error;
     }

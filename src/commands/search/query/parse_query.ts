@@ -166,7 +166,8 @@ class QueryParser {
     const reader = this.#reader;
     const { fields = this.#index.definition.fields.filter(isSearchedText), slop, inOrder } =
       this.#options;
-    let query = reader.peekToken() === "" ? undefined : this.#expression(fields, 0, 0);
+    const isEmpty = reader.peekToken() === "";
+    let query = isEmpty ? undefined : this.#expression(fields, /* depth */ 0, /* weakest */ 0);
     if (query?.kind === "and" && (slop !== undefined || inOrder)) {
       query = asPhrase(query, slop ?? Infinity, inOrder ?? false);
     }

@@ -5,6 +5,7 @@ import type { TermPattern } from "./query.ts";
 
 /** Matches the characters that take two UTF-16 code units. */
 const TWO_UNITS = /[\u{10000}-\u{10ffff}]/gu;
+const FIRST_SURROGATE = 0xd800;
 
 /** Whether a pattern selects a term. Without `stem`, words are not stemmed. */
 export function selectsTerm(pattern: TermPattern, term: Bytes, stem?: Stemmer): boolean {
@@ -36,11 +37,11 @@ export function wildcardPattern(text: Bytes): TermPattern {
   // Replace surrogate pairs by unpaired surrogates: a distinct one for each such character in the
   // pattern, and a shared one for all others.
   const patternCharacters = [...new Set(utf8Decode(glob).match(TWO_UNITS))];
-  const toSingleUnits = (bytes: Bytes) =>
-    utf8Decode(bytes).replace(
-      TWO_UNITS,
-      (found) => String.fromCharCode(0xd801 + patternCharacters.indexOf(found)),
-    );
+  const toSurrogate = (character: string) => {
+    const number = patternCharacters.indexOf(character) + 1; // 0 if it is not in the pattern
+    return String.fromCharCode(FIRST_SURROGATE + number);
+  };
+  const toSingleUnits = (bytes: Bytes) => utf8Decode(bytes).replace(TWO_UNITS, toSurrogate);
   const decoded = toSingleUnits(glob);
   const test = (term: Bytes) => globMatches(decoded, isAscii(term) ? term : toSingleUnits(term));
   return { kind: "expanded", prefix, test };
@@ -95,7 +96,10 @@ export function fuzzyPattern(
   function isWithin(b: ArrayLike<string>, max: number, i: number, j: number): boolean {
     const surplus = a.length - i - (b.length - j);
     if (surplus > max || (!isPrefix && -surplus > max)) return false;
-    while (i < a.length && a[i] === b[j]) [i, j] = [i + 1, j + 1];
+    while (i < a.length && a[i] === b[j]) {
+      i++;
+      j++;
+    }
     if (i === a.length || j === b.length) return true;
     if (max === 0) return false;
     max--;

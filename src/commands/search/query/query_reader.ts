@@ -8,6 +8,8 @@ const SPACES_AND_QUOTES = /[\t-\r ']*/y;
 /** Characters that only separate words. This includes a single quote that is never closed. */
 const SEPARATORS =
   /(?:[^!-~\x80-\xff]|[.,/!?#&^`+<>]|=(?!>)|[@$](?![\w\x80-\xff\\])|'(?![^']*')|\\$)*/y;
+/** A syntax error quotes this much of the text that follows. */
+const NEAR_BYTES = 32;
 /** The text in double or single quotes. */
 export const QUOTED = /"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'/y;
 
@@ -37,11 +39,12 @@ export class QueryReader {
 
   /** Skips spaces and separators. Returns the next character; "" at the end. */
   peekToken(): Bytes {
-    for (let before = -1; before !== this.#at;) {
+    let before: number;
+    do {
       before = this.#at;
       this.#skip(this.#spaces);
       this.#skip(SEPARATORS);
-    }
+    } while (this.#at !== before);
     return this.#text[this.#at] ?? "";
   }
 
@@ -78,7 +81,7 @@ export class QueryReader {
   }
 
   syntaxError(hint?: Bytes): CommandError {
-    const rest = quoted(this.#text.slice(this.#at, this.#at + 32));
+    const rest = quoted(this.#text.slice(this.#at, this.#at + NEAR_BYTES));
     const near = rest === "" ? "the end" : rest;
     return syntaxError(this.#at, hint ? `${near}: ${hint}` : near);
   }

@@ -49,11 +49,11 @@ export class Scorer {
   /** A cache of inverse document frequencies: see `#idf`. */
   readonly #idfCache = new Map<Bytes, number>();
 
-  constructor(index: SearchIndex, name: ScorerName = "BM25STD", highest = 0) {
+  constructor(index: SearchIndex, name: ScorerName = "BM25STD", highestScore = 0) {
     const { documents, words } = index.progress;
     this.#name = name;
     this.#isStandard = name.startsWith("BM25STD");
-    this.#highestScore = highest;
+    this.#highestScore = highestScore;
     this.#index = index;
     this.#documentCount = documents;
     this.#meanLength = words / documents || 1;

@@ -118,11 +118,11 @@ export class Operand {
 
   /** Consumes the option `order`, as in `{"count": "desc"}`. The direction is 1 or -1. */
   order(choices: readonly Bytes[]): readonly [by: Bytes, direction: number] {
-    const [[by, direction] = [], ...others] = this.options.object("order")?.takeRest() ??
-      [["count", "desc"]];
-    const isValid = (direction === "asc" || direction === "desc") && others.length === 0;
-    if (isValid && by !== undefined && choices.includes(by)) {
-      return [by, direction === "asc" ? 1 : -1];
+    const members = this.options.object("order")?.takeRest() ?? [["count", "desc"]];
+    if (members.length === 1) {
+      const [by, direction] = members[0];
+      if (choices.includes(by) && direction === "asc") return [by, 1];
+      if (choices.includes(by) && direction === "desc") return [by, -1];
     }
     throw this.options.invalidError("order", `one of ${choices.join(", ")} with "asc" or "desc"`);
   }

@@ -114,10 +114,10 @@ function conditionOf(context: FilterContext, name: Bytes, value: JsonValue): Que
 
 function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value: JsonValue): Query {
   const field = fieldFor("A filter", context.index, name, ALL_TYPES);
-  const text = () =>
+  const asText = () =>
     new TextConditions(context, fieldFor(operator, context.index, name, ["TEXT"]) as TextField);
   const anyEqual = (values: readonly JsonValue[]) => {
-    if (field.type === "TEXT") return joinQueries("or", values.map((each) => text().equal(each)));
+    if (field.type === "TEXT") return joinQueries("or", values.map((each) => asText().equal(each)));
     context.countTerms(values.length);
     return withConstantScore(joinQueries("or", values.map((each) => equal(field, each))));
   };
@@ -127,13 +127,13 @@ function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value:
     case "$in":
       return Array.isArray(value) ? anyEqual(value) : fail("$in takes an array of values");
     case "$smart":
-      return field.type === "TEXT" ? text().smart(value) : anyEqual([value]);
+      return field.type === "TEXT" ? asText().smart(value) : anyEqual([value]);
     case "$phrase":
-      return text().phrase(value);
+      return asText().phrase(value);
     case "$fuzzy":
-      return text().fuzzy(value);
+      return asText().fuzzy(value);
     case "$regex":
-      return text().regex(value);
+      return asText().regex(value);
   }
   fail(
     `Unknown field operator: ${operator.slice(0, 128)}; use $eq, $in, $gt, $gte, $lt, $lte, ` +
@@ -167,9 +167,12 @@ function range(field: Field, bounds: readonly Bound[]): Query {
 function tagRange(field: TagField, bounds: readonly Bound[]): Query {
   const tests = bounds.map(([operator, value]) => {
     const bound = tagIn(field, value);
-    const isInclusive = operator.endsWith("e");
-    const isLowerBound = operator.startsWith("$g");
-    return (term: Bytes) => term === bound ? isInclusive : (term > bound) === isLowerBound;
+    const isInclusive = operator === "$gte" || operator === "$lte";
+    const isLowerBound = operator === "$gt" || operator === "$gte";
+    return (term: Bytes) => {
+      if (term === bound) return isInclusive;
+      return isLowerBound ? term > bound : term < bound;
+    };
   });
   const test = (term: Bytes) => tests.every((each) => each(term));
   return { kind: "tag", field, pattern: { kind: "expanded", prefix: "", test } };

@@ -46,8 +46,9 @@ function reducing<Name extends keyof typeof REDUCERS>(
   const valuesOf = operand.valuesWithMissing();
   // Reducers read rows, so each value is put in one, under the properties that REDUCERS names.
   const row: Row = new Map();
+  const comparesTexts = names[0] === "distinct";
   const rowOf = (value: Scalar) =>
-    names[0] === "distinct"
+    comparesTexts
       ? row.set("text", String(value))
       : row.set("number", value).set("square", Number(value) ** 2);
   return () => {
@@ -152,8 +153,10 @@ function percentiles(operand: Operand): Aggregator {
           const above = ordered[Math.ceil(rank)];
           return numberReply(below + (above - below) * (rank % 1));
         };
+        const keyOf = (percent: number) =>
+          Number.isInteger(percent) ? `${percent}.0` : `${percent}`;
         const values = isKeyed
-          ? new MapReply(percents.map((p) => [p % 1 === 0 ? `${p}.0` : `${p}`, valueAt(p)]))
+          ? new MapReply(percents.map((p) => [keyOf(p), valueAt(p)]))
           : percents.map((p) => new MapReply([["key", numberReply(p)], ["value", valueAt(p)]]));
         return new MapReply([["values", values]]);
       },

@@ -41,13 +41,14 @@ export function parseCreate(
   if (on === undefined || prefixes.length === 0 || args.isEnd) {
     fail("SEARCH.CREATE needs ON, PREFIX, and a SCHEMA with at least one field");
   }
-  const schema: Bytes[] = [];
-  while (!args.isEnd) schema.push(args.text("SCHEMA"));
-  const fields = parseFields(schema, on);
+  const schemaArgs: Bytes[] = [];
+  while (!args.isEnd) schemaArgs.push(args.text("SCHEMA"));
+  const fields = parseFields(schemaArgs, on);
   const options = { on, prefixes, language, score: 1, stopWords: [], flags };
   return { definition: { db, name, aliases: [], ...options, fields }, mayExist };
 }
 
+/** Parses the arguments after SCHEMA: `name type [option ...] [FROM source]` for each field. */
 function parseFields(schema: readonly Bytes[], on: Definition["on"]): Field[] {
   const fields: Field[] = [];
   for (let at = 0; at < schema.length;) {
@@ -68,35 +69,43 @@ function parseFields(schema: readonly Bytes[], on: Definition["on"]): Field[] {
     let from: Bytes | undefined;
     while (isOption(schema, at)) {
       const option = schema[at++].toUpperCase();
-      const fitsType = option === "FAST" ? SCALAR_TYPES.includes(valueType) : valueType === "TEXT";
       if (option === "FROM") {
         from = schema[at++];
         if (from === undefined) fail("FROM needs the name of a field");
-      } else if (fitsType) flags.add(option);
+      } else if (acceptsOption(valueType, option)) flags.add(option);
       else fail(`${option} is not an option of a ${valueType} field`);
     }
     const identifier = identifierOf(on, from ?? name);
-    const base = { identifier, name, number: fields.length, valueType, from };
-    const given = [...flags].sort();
-    if (valueType === "TEXT") fields.push({ ...base, type: "TEXT", flags: given, weight: 1 });
-    else if (NUMERIC_TYPES.includes(valueType)) {
-      fields.push({ ...base, type: "NUMERIC", flags: given });
-    } else {
-      fields.push({ ...base, type: "TAG", flags: [...given, "CASESENSITIVE"], separator: "" });
-    }
+    const common = { identifier, name, number: fields.length, valueType, from };
+    fields.push({ ...common, ...indexingOf(valueType, [...flags].sort()) });
   }
   return fields;
 }
 
+/** FAST is for scalar fields, and the other FIELD_OPTIONS are for text. */
+function acceptsOption(valueType: ValueType, option: string): boolean {
+  return option === "FAST" ? SCALAR_TYPES.includes(valueType) : valueType === "TEXT";
+}
+
+/** How the index stores a type of SEARCH.CREATE, in the terms of FT.CREATE. */
+function indexingOf(valueType: ValueType, flags: readonly string[]) {
+  if (valueType === "TEXT") return { type: "TEXT", flags, weight: 1 } as const;
+  if (NUMERIC_TYPES.includes(valueType)) return { type: "NUMERIC", flags } as const;
+  // A keyword or a facet is one tag, exactly as it is written.
+  return { type: "TAG", flags: [...flags, "CASESENSITIVE"], separator: "" } as const;
+}
+
 /**
- * Whether `schema[at]` is an option of the previous field, and not the name of the next one. It is a
- * name only if it is not in upper case and an upper-case type follows: `from TEXT` begins a field,
+ * Whether `schema[at]` is an option of the previous field, and not the name of the next field. A
+ * field may be named like an option, so the letter case decides: `from TEXT` begins a field,
  * whereas `FROM TEXT` and `from text` are options.
  */
 function isOption(schema: readonly Bytes[], at: number): boolean {
-  const upper = schema[at]?.toUpperCase();
+  if (at >= schema.length) return false;
+  const upper = schema[at].toUpperCase();
   if (upper !== "FROM" && !FIELD_OPTIONS.includes(upper)) return false;
-  return schema[at] === upper || !ALL_TYPES.includes(schema[at + 1] as ValueType);
+  const beginsField = schema[at] !== upper && ALL_TYPES.includes(schema[at + 1] as ValueType);
+  return !beginsField;
 }
 
 /** The field of a hash, or the JSONPath, for a name such as `author.name`. Throws CommandError. */

@@ -84,7 +84,7 @@ export class TextConditions {
   }
 
   fuzzy(value: JsonValue): Query {
-    if (typeof value === "string") return this.#allSimilar(this.#tokenize(value), 1, {});
+    if (typeof value === "string") return this.#allSimilar(this.#tokenize(value), /* distance */ 1);
     const options = new JsonMembers("$fuzzy", value);
     const words = this.#tokenize(options.text("value") ?? options.failMissing("value"));
     const distance = options.integer("distance", 0, 2) ?? 1;
@@ -110,11 +110,10 @@ export class TextConditions {
     if (/^"[^]+"$/.test(text)) return this.equal(text.slice(1, -1));
     const words = this.#tokenize(text);
     if (words.length === 0) return NOTHING;
-    const similar = words.map((word, at) =>
-      this.#similar(word, word.length < FUZZY_BYTES_MIN ? 0 : 1, {
-        isPrefix: at === words.length - 1,
-      })
-    );
+    const similar = words.map((word, at) => {
+      const distance = word.length < FUZZY_BYTES_MIN ? 0 : 1;
+      return this.#similar(word, distance, { isPrefix: at === words.length - 1 });
+    });
     const parts = words.map((word) => boosted(this.#exact(word), WORD_BOOST));
     if (words.length > 1) {
       parts.push(boosted(this.#phrase(words, /* slop */ 0), PHRASE_BOOST));
@@ -149,6 +148,7 @@ export class TextConditions {
 
   #phrase(words: readonly Bytes[], slop: number, endsWithPrefix = false): Query {
     if (words.length === 0) return NOTHING;
+    // Each part lists the alternatives for one position.
     const parts = words.map((word) => [this.#exact(word)]);
     if (endsWithPrefix) {
       parts.at(-1)!.push(
@@ -160,7 +160,7 @@ export class TextConditions {
       : { kind: "phrase", parts, slop, inOrder: true };
   }
 
-  #allSimilar(words: readonly Bytes[], distance: number, options: FuzzyOptions): Query {
+  #allSimilar(words: readonly Bytes[], distance: number, options: FuzzyOptions = {}): Query {
     if (words.length === 0) return NOTHING;
     const parts = words.map((word) => this.#similar(word, distance, options));
     return withConstantScore(joinQueries("and", parts));
