@@ -55,8 +55,8 @@ export class Housekeeper {
   /** The duration of all steps so far, in milliseconds. */
   workedMs = 0;
   readonly #options: HousekeeperOptions;
-  /** The end of the log when there was last nothing to flush and no space to release, or -1. */
-  #tidyLogEndBytes = -1;
+  /** The end of the log when there was last nothing to flush and no space to release. */
+  #tidyLogEndBytes: number | undefined;
   readonly #initialScan: InitialScan;
   #timer: Timer | undefined;
   #stopped = false;
@@ -125,9 +125,11 @@ export class Housekeeper {
     this.#lastIdleCheck = { atMs: nowMs, keyAccesses: this.#keyAccesses };
     const isQuiet = this.#lastIdleCheck.keyAccesses - last.keyAccesses < QUIET_ACCESSES_MAX;
     this.#quietPeriods = isQuiet ? this.#quietPeriods + 1 : 0;
-    const sinceRelease = this.#quietPeriods - RELEASE_AFTER_PERIODS;
-    if (sinceRelease > 0 && sinceRelease % STILL_IDLE_PERIODS === 0) this.#options.onStillIdle();
-    if (sinceRelease !== 0) return;
+    const periodsSinceRelease = this.#quietPeriods - RELEASE_AFTER_PERIODS;
+    if (periodsSinceRelease > 0 && periodsSinceRelease % STILL_IDLE_PERIODS === 0) {
+      this.#options.onStillIdle();
+    }
+    if (periodsSinceRelease !== 0) return;
     ops.shrinkMemory();
     this.#options.onIdle();
   }
@@ -213,6 +215,6 @@ export class Housekeeper {
       }
     }
     const isTidy = purger.isTidy && ops.flushWaitMs() === Infinity;
-    this.#tidyLogEndBytes = isTidy ? storage.log.endBytes : -1;
+    this.#tidyLogEndBytes = isTidy ? storage.log.endBytes : undefined;
   }
 }

@@ -67,7 +67,7 @@ function logTapeLevel(level: LogLevel) {
 }
 
 /** `{"time":"…","level":"info","message":"…","port":6379}`; `timeMs` is the clock in ms. */
-export function formatJsonLine(
+function formatJsonLine(
   level: string,
   message: string,
   fields: LogFields,
@@ -77,7 +77,7 @@ export function formatJsonLine(
 }
 
 /** `2026-01-31T12:00:00.000Z info  became leader term=3`; `timeMs` is the clock in ms. */
-export function formatTextLine(
+function formatTextLine(
   level: string,
   message: string,
   fields: LogFields,

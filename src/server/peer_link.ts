@@ -3,35 +3,45 @@ import type { Message, NodeId } from "../raft/types.ts";
 
 /** Sends the server's messages to other nodes. Delivery is not guaranteed. */
 export interface PeerLink {
-  /** `isAmidTurn`: the loop is busy, and the messages must not wait for the end of its turn. */
+  /**
+   * Sends Raft messages when this iteration of the event loop ends. With `isAmidTurn`, sends them
+   * immediately, as heartbeats during a long command require.
+   */
   send(messages: readonly Message[], isAmidTurn?: boolean): void;
-  /** Sends an encoded segment to the leader of `term`. Returns false if it is unreachable. */
+  /**
+   * Sends commands of this node's clients, encoded by `encodeSegment`, to the leader of `term`.
+   * `inMemory`: they all have `memory` durability. Returns false if the leader is unreachable.
+   */
   forward(leader: NodeId, term: number, segment: Bytes, inMemory: boolean): boolean;
-  /** Asks the leader for a read index. Returns false if it is unreachable. */
+  /**
+   * Asks the leader for a read index. The answer repeats `id`. `byLease`: a leader that has a lease
+   * may answer without contacting a majority. Returns false if the leader is unreachable.
+   */
   requestReadIndex(leader: NodeId, id: number, byLease?: boolean): boolean;
-  /** Answers a read index request as the leader of `term`. An `index` of -1 means retry. */
+  /** Answers a read index request as the leader of `term`. An `index` of -1 asks for a retry. */
   answerReadIndex(to: NodeId, id: number, index: number, term?: number): void;
   /** Sends the digest of this node's state at an applied index, for comparison. */
   announceDigest(to: NodeId, index: number, digest: number): void;
-  /** Reports the space on this node's disk: see DiskSpace. */
+  /** Reports the state of this node's disk. `report` has flags and free space: see DiskSpace. */
   reportSpace(to: NodeId, report: number): void;
   /** Reports which keys clients have read on this node, by their hashes. */
   reportReads(to: NodeId, hashes: Uint32Array): void;
 }
 
-/** A connected peer, as it has described itself in its handshake. */
+/** One run of a connected peer's process, as described in its handshake. */
 export interface PeerRun {
   readonly nodeId: NodeId;
-  /** Identifies the current run of its process. */
+  /** Increases with each start of the peer's process. */
   readonly incarnation: number;
-  /** The newest state machine version that it supports. */
+  /** The newest state machine version that the peer supports. The name is that in the handshake. */
   readonly knows: number;
-  /** Whether it keeps the cluster below that version. */
+  /** Whether the peer's operator forbids the cluster to switch to a newer version for now. */
   readonly holdsUpgrade?: boolean;
 }
 
-/** The progress of a bulk transfer, as seen at the receiving end of a link. */
+/** The progress of a large transfer on the link to a peer. */
 export interface Transfer {
+  /** Whether this node is the receiver. */
   readonly isInbound: boolean;
   /** How long the oldest bytes that are still on their way have waited; 0 without a backlog. */
   readonly backlogMs: number;
@@ -41,7 +51,10 @@ export interface Transfer {
 export interface PeerListener {
   connected(peer: PeerRun): void;
   disconnected(node: NodeId): void;
-  /** Called repeatedly during a bulk transfer to or from a node. The bytes may be old. */
+  /**
+   * Called repeatedly during a large transfer to or from a node. The bytes that arrive may have
+   * been sent long ago.
+   */
   transferring?(node: NodeId, transfer: Transfer): void;
   /** Urgent messages from or to a node may be lost, although it stays connected. */
   interrupted?(node: NodeId): void;
@@ -51,19 +64,23 @@ export interface PeerListener {
 export type MessageHandler = (from: NodeId, args: readonly Bytes[]) => void;
 
 /**
+ * By default, a message follows all earlier ones.
+ * - `urgent`: the message overtakes a backlog.
+ * - `immediate`: like `urgent`, and not delayed by the loss of an earlier packet either.
+ */
+type MessagePriority = "urgent" | "immediate";
+
+/**
  * Named messages between nodes. A message is a list of strings, of which the first selects the
  * handler. Delivery is not guaranteed. Every release ignores names that it does not know.
  */
 export interface PeerMessages {
   /** Sets the handler of a name. */
   on(name: string, handler: MessageHandler): void;
-  /**
-   * Returns false if the node is not connected. An urgent message overtakes a backlog. An immediate
-   * one is also not delayed by the loss of an earlier packet.
-   */
-  send(to: NodeId, args: readonly Bytes[], priority?: "urgent" | "immediate"): boolean;
+  /** Returns false if the node is not connected. */
+  send(to: NodeId, args: readonly Bytes[], priority?: MessagePriority): boolean;
   /** Sends a message to all connected members. */
-  broadcast(args: readonly Bytes[], priority?: "urgent" | "immediate"): void;
+  broadcast(args: readonly Bytes[], priority?: MessagePriority): void;
   /** Adds a listener, and reports the existing connections to it. */
   watch(listener: PeerListener): void;
 }

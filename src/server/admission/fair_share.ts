@@ -128,7 +128,7 @@ export class FairShare implements Rule {
 }
 
 /** Delays the writes of the sessions whose last write delayed other clients. */
-export class WritePauses implements Rule {
+class WritePauses implements Rule {
   readonly wait: Wait = new Wait("the session's last write delayed other clients");
   readonly #options: FairShareOptions;
   /** When the pause of each session ends, on the monotonic clock. */

@@ -90,25 +90,30 @@ export class RequestMemory implements Rule {
     if (isSmall && !running.hasWaiters) return "run";
     let holder = this.#holders.get(session);
     const heldBytes = holder === undefined ? 0 : running.bytesOf(holder);
-    const forReplies = this.#replyBytes.get(session) ?? 0;
+    const heldReplyBytes = this.#replyBytes.get(session) ?? 0;
     // A pipeline must drain from time to time, because only then is its reservation released.
-    const mustDrain = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + forReplies);
-    if (mustDrain && !session.idle) return REQUESTS_IN_PROGRESS;
+    const heldBytesMax = running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + heldReplyBytes;
+    if (heldBytes > heldBytesMax && !session.idle) return REQUESTS_IN_PROGRESS;
     if (isSmall) return "run";
     if (holder === undefined) {
       holder = this.#holderFor(session);
       this.#holders.set(session, holder);
     }
     const isAdmitted = running.add(holder, bytes);
-    if (replyBytes > 0) this.#replyBytes.set(session, forReplies + (isAdmitted ? replyBytes : 0));
+    if (replyBytes > 0) {
+      this.#replyBytes.set(session, heldReplyBytes + (isAdmitted ? replyBytes : 0));
+    }
     return isAdmitted ? "run" : REQUESTS_IN_PROGRESS;
   }
 
   /** Estimates the long replies of a request, because a read in the log cannot wait for memory. */
   #longReplyBytes({ session: { db, transaction }, command, argv }: ClientRequest): number {
     const { shortReads } = this.#options;
-    return transaction?.commands.reduce((n, each) => n + shortReads.estimateLongReply(each), 0) ??
-      (command.path === "read" ? shortReads.estimateLongReply({ command, argv, db }) : 0);
+    if (transaction !== undefined) {
+      const { commands } = transaction;
+      return commands.reduce((sum, each) => sum + shortReads.estimateLongReply(each), 0);
+    }
+    return command.path === "read" ? shortReads.estimateLongReply({ command, argv, db }) : 0;
   }
 
   /** Whether memory for a logged read's reply could be reserved now, without risk to others. */

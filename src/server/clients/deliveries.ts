@@ -24,7 +24,7 @@ interface Backlog {
   stepsLeft: number;
   bytes: number;
   /** The waiting deliveries are those from `first` on. */
-  deliveries: (readonly [deliver: Delivery, bytes: number])[];
+  deliveries: { readonly deliver: Delivery; readonly bytes: number }[];
   first: number;
 }
 
@@ -61,7 +61,7 @@ export class Deliveries {
       this.#backlogs.set(tenant, backlog);
       this.#schedule();
     }
-    backlog.deliveries.push([deliver, DELIVERY_BYTES + bytes]);
+    backlog.deliveries.push({ deliver, bytes: DELIVERY_BYTES + bytes });
     backlog.bytes += DELIVERY_BYTES + bytes;
     drain(backlog, this.#bytesMax);
   }
@@ -92,8 +92,8 @@ export class Deliveries {
 
 /** Runs deliveries in order while steps are left, or while the queue exceeds `bytesMax`. */
 function drain(backlog: Backlog, bytesMax: number): void {
-  while (backlog.bytes > (backlog.stepsLeft > 0 ? 0 : bytesMax)) {
-    const [deliver, bytes] = backlog.deliveries[backlog.first++];
+  while (backlog.bytes > 0 && (backlog.stepsLeft > 0 || backlog.bytes > bytesMax)) {
+    const { deliver, bytes } = backlog.deliveries[backlog.first++];
     backlog.bytes -= bytes;
     // `deliver` returns its steps. Each kilobyte of the message makes them count once more.
     backlog.stepsLeft -= 1 + deliver() * (1 + bytes / 1024);

@@ -35,7 +35,8 @@ export const QUEUED_BYTES_MAX = COMMAND_BYTES_MAX - 1024;
  * item, so that `SET key value EX 60` does. Each further argument is another item.
  */
 export function countedBytes(argv: readonly Bytes[], bytes: number): number {
-  return bytes + ITEM_BYTES * Math.max(1, argv.length - 4);
+  const furtherArguments = Math.max(0, argv.length - 5);
+  return bytes + ITEM_BYTES * (1 + furtherArguments);
 }
 
 /** The commands that a session has queued since MULTI. */

@@ -64,8 +64,7 @@ export class DigestHistory {
   /** Takes the digest of another node. Throws as `recordOwn` does. */
   receive(from: NodeId, index: number, digest: number): void {
     const comparisons = this.#comparisons;
-    const digests = comparisons.get(index) ?? new Map<NodeId, number>();
-    comparisons.set(index, digests.set(from, digest));
+    comparisons.getOrInsert(index, new Map()).set(from, digest);
     // Compare all indexes, because earlier entries may have become durable in the meantime.
     for (const each of comparisons.keys()) this.#compare(each);
     if (comparisons.size > COMPARISONS_MAX) comparisons.delete(minOf([...comparisons.keys()]));

@@ -75,8 +75,10 @@ export class LoopTime {
     if (nowMs - startMs <= HARMLESS_MS) return nowMs - startMs;
     this.workedMs = nowMs;
     this.#recordDelay(startMs, nowMs);
-    const usage = this.#baselineUsage === undefined ? this.#usage() : undefined;
-    if (usage) this.#baselineUsage = { ...usage, atMs: nowMs };
+    if (this.#baselineUsage === undefined) {
+      const usage = this.#usage();
+      if (usage) this.#baselineUsage = { ...usage, atMs: nowMs };
+    }
     return nowMs - startMs;
   }
 

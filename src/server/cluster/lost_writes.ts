@@ -54,7 +54,8 @@ const RECOVERY_MARK = 0xfe;
 
 /** The data of a recovered node's no-op entry: RECOVERY_MARK, then the time of the recovery. */
 export function recoveryData(wallMs: number): Uint8Array {
-  const data = Buffer.alloc(9, RECOVERY_MARK);
+  const data = Buffer.alloc(1 + Float64Array.BYTES_PER_ELEMENT);
+  data[0] = RECOVERY_MARK;
   data.writeDoubleBE(wallMs, 1);
   return data;
 }

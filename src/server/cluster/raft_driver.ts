@@ -50,7 +50,7 @@ export const SMALL_ENTRY_BYTES = 64 * 1024;
 /** Pause before the next attempt to write to a full disk. */
 const DISK_FULL_RETRY_MS = 250;
 /** `memory` entries are batched for this long, so that they share one fsync. */
-export const SYNC_DELAY_MS = 8;
+const SYNC_DELAY_MS = 8;
 /** Batched `memory` entries are written without further delay once they reach this size. */
 const DELAYED_BYTES_MAX = 1024 * 1024;
 

@@ -70,7 +70,9 @@ export function roleOf(group: RaftGroup): RoleView {
       const silent = silentSeconds(session.lastActiveMs);
       return { host, port, offset: Math.max(0, offset), silentSeconds: silent, isAwaited: true };
     });
-    const replicas = [...nodes, ...redisReplicas].sort((a, b) => +b.isAwaited - +a.isAwaited);
+    // The awaited replicas come first.
+    const replicas = [...nodes, ...redisReplicas]
+      .sort((a, b) => Number(b.isAwaited) - Number(a.isAwaited));
     return { role: "master", offset: offsetAt(applied), replicas };
   }
   const { nodeId } = group.identity;

@@ -85,7 +85,7 @@ export class DiskGuard implements LocalDisk {
   readonly #options: DiskGuardOptions;
   readonly #marginBytes: number;
   #checkedAtMs = -Infinity;
-  #checkedAtBytes = 0;
+  #loggedBytesAtCheck = 0;
   /** The free space at the last check. */
   freeBytes = 0;
   /** When the current shortage of space began; Infinity if there is none. */
@@ -137,7 +137,7 @@ export class DiskGuard implements LocalDisk {
 
   /** The number of bytes appended to the log since the last check. */
   get #loggedSinceCheckBytes(): number {
-    return this.loggedBytes - this.#checkedAtBytes;
+    return this.loggedBytes - this.#loggedBytesAtCheck;
   }
 
   /** Whether so much was logged since the last check that the next one is due immediately. */
@@ -150,7 +150,7 @@ export class DiskGuard implements LocalDisk {
     const intervalMs = isAmple ? CHECK_INTERVAL_MS : CHECK_INTERVAL_MS_MIN;
     if (nowMs - this.#checkedAtMs < intervalMs && !this.#isCheckOverdue) return;
     this.#checkedAtMs = nowMs;
-    this.#checkedAtBytes = this.loggedBytes;
+    this.#loggedBytesAtCheck = this.loggedBytes;
     const { storage, logger, onShrunk } = this.#options;
     const previousState = this.#diskState;
     const diskState = this.#diskState = this.#measure(nowMs);

@@ -3,15 +3,26 @@ import type { LocalDisk } from "./disk_guard.ts";
 
 /** The unit in which free space is reported. */
 const UNIT_BYTES = 64 * 1024;
-/** Free space of more than this many units is reported as unlimited. */
-const UNITS_MAX = 16 * 1024;
+/** Free space of at least this many units (1 GiB) is reported as unlimited. */
+const UNLIMITED_UNITS = 16 * 1024;
 /** Free space is reported again when it has changed by this share. */
 const CHANGE_SHARE = 1 / 16;
 
-/** A node's reported free space, and this node's `loggedBytes` when the report arrived. */
 interface Report {
-  readonly bytes: number;
+  readonly freeBytes: number;
+  /** This node's `loggedBytes` when the report arrived. */
   readonly loggedBytes: number;
+}
+
+/** Encodes free space for a report. On the wire, units count from 1, which means a full disk. */
+function encodeUnits(freeBytes: number): number {
+  return 1 + Math.max(0, Math.min(Math.floor(freeBytes / UNIT_BYTES), UNLIMITED_UNITS));
+}
+
+/** The inverse of `encodeUnits`. Returns bytes. */
+function decodeUnits(encoded: number): number {
+  const units = encoded - 1;
+  return units >= UNLIMITED_UNITS ? Infinity : units * UNIT_BYTES;
 }
 
 /**
@@ -24,8 +35,8 @@ export class ClusterFreeSpace {
   readonly #reports = new Map<NodeId, Report>();
   /** The space that a majority has, as the leader has reported or computed it. */
   #majorityReport: Report | undefined;
-  /** Whether commands must also fit on this node's disk: it is the leader, or knows no leader. */
-  #mustFitLocally = true;
+  /** Whether another node leads. If not, commands must also fit on this node's own disk. */
+  #followsLeader = false;
   #reportedUnits = 0;
 
   constructor(localDisk: Pick<LocalDisk, "spareBytes" | "loggedBytes">) {
@@ -34,14 +45,13 @@ export class ClusterFreeSpace {
 
   /** Whether there is space for commands of this size that are not in the log yet. */
   hasSpaceFor(bytes: number): boolean {
-    if (this.#mustFitLocally && bytes >= this.#localDisk.spareBytes) return false;
+    if (!this.#followsLeader && bytes >= this.#localDisk.spareBytes) return false;
     return this.#majorityReport === undefined || bytes < this.#bytesLeft(this.#majorityReport);
   }
 
   /** A node has reported its free space. */
   receiveReport(from: NodeId, units: number): void {
-    const bytes = units > UNITS_MAX ? Infinity : (units - 1) * UNIT_BYTES;
-    this.#reports.set(from, { bytes, loggedBytes: this.#localDisk.loggedBytes });
+    this.#reports.set(from, this.#reportOf(decodeUnits(units)));
   }
 
   disconnected(node: NodeId): void {
@@ -50,7 +60,7 @@ export class ClusterFreeSpace {
 
   /** Updates the estimate. `isConnected`: whether this node can reach another. */
   tick({ id, leader, configuration }: RaftStatus, isConnected: (node: NodeId) => boolean): void {
-    this.#mustFitLocally = leader === id || leader === 0;
+    this.#followsLeader = leader !== id && leader !== 0;
     if (leader !== id) {
       this.#majorityReport = this.#reports.get(leader);
       return;
@@ -64,15 +74,15 @@ export class ClusterFreeSpace {
     });
     // Take the least space among the majority with the most space. Without a connected majority,
     // commands fail for that reason, and not for lack of space.
-    const bytes = bytesOfVoters.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? Infinity;
-    this.#majorityReport = { bytes, loggedBytes: this.#localDisk.loggedBytes };
+    const majoritySize = Math.floor(voters.length / 2) + 1;
+    const largestFirst = bytesOfVoters.sort((a, b) => b - a);
+    this.#majorityReport = this.#reportOf(largestFirst[majoritySize - 1] ?? Infinity);
   }
 
-  /** The space to report, in `UNIT_BYTES`, plus one: the majority's on a leader, else its own. */
+  /** The encoded space to report: the majority's on a leader, and otherwise this node's own. */
   get units(): number {
-    const majorityBytes = this.#mustFitLocally ? this.#majorityReport?.bytes : undefined;
-    const bytes = majorityBytes ?? this.#localDisk.spareBytes;
-    return 1 + Math.max(0, Math.min(Math.floor(bytes / UNIT_BYTES), UNITS_MAX));
+    const majorityBytes = this.#followsLeader ? undefined : this.#majorityReport?.freeBytes;
+    return encodeUnits(majorityBytes ?? this.#localDisk.spareBytes);
   }
 
   /** Whether `units` has changed by more than `CHANGE_SHARE` since the last report. */
@@ -84,8 +94,12 @@ export class ClusterFreeSpace {
     this.#reportedUnits = this.units;
   }
 
+  #reportOf(freeBytes: number): Report {
+    return { freeBytes, loggedBytes: this.#localDisk.loggedBytes };
+  }
+
   /** The reported space minus the log growth since the report, which is the same on each node. */
-  #bytesLeft({ bytes, loggedBytes }: Report): number {
-    return bytes - (this.#localDisk.loggedBytes - loggedBytes);
+  #bytesLeft({ freeBytes, loggedBytes }: Report): number {
+    return freeBytes - (this.#localDisk.loggedBytes - loggedBytes);
   }
 }

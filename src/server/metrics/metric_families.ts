@@ -52,7 +52,7 @@ export interface MetricFamily {
   readonly withoutCluster?: readonly Sample[];
 }
 
-/** `read` returns the only value of the family, or its samples, of which there may be none. */
+/** `read` returns the only value of the family, or its samples. `[]` omits the family. */
 function family(
   type: MetricFamily["type"],
   name: string,

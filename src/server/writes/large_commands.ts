@@ -90,11 +90,12 @@ export class LargeCommands {
     const isAlone = isOnlyVoter || this.#consecutivePieces >= PIECES_UNTIL_OTHERS_IDLE;
     const piecesMax = isAlone ? PIECES_IN_PROGRESS_MAX : PIECES_WHILE_SHARED_MAX;
     while (this.#queue.length > 0 && this.#outbox.pieceCount < piecesMax && !this.#awaitsTurn) {
-      const piece = this.#queue[0].next();
-      this.#outbox.push(piece);
-      if (piece.piece!.isLast) {
-        this.byTenant.add(piece.piece!.whole.db, -this.#queue.shift()!.bytes);
-      }
+      const command = this.#queue[0];
+      const chunk = command.next();
+      this.#outbox.push(chunk);
+      if (!chunk.piece!.isLast) continue;
+      this.#queue.shift();
+      this.byTenant.add(command.pending.db, -command.bytes);
     }
   }
 

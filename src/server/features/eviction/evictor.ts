@@ -187,11 +187,6 @@ export class Evictor {
   }
 
   #victimsOf(db: number): Victims {
-    let victims = this.#victims.get(db);
-    if (victims === undefined) {
-      victims = new Victims(this.#options.prng);
-      this.#victims.set(db, victims);
-    }
-    return victims;
+    return this.#victims.getOrInsertComputed(db, () => new Victims(this.#options.prng));
   }
 }

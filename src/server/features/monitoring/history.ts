@@ -7,7 +7,7 @@ import type { NodeStorage } from "../../node_storage.ts";
 import type { Server } from "../../server.ts";
 
 /** A row is taken this often. */
-export const HISTORY_STEP_MS = 2000;
+const HISTORY_STEP_MS = 2000;
 /** An hour. */
 const ROWS_MAX = 1800;
 /** The most nodes whose rows are kept, because a cluster may have dozens of replicas. */

@@ -41,11 +41,13 @@ export interface InfoSources {
   readonly startedMs: number;
   readonly limits: Limits;
   readonly stateBytes: () => number;
-  /** The cache: its bytes, those not written yet, its gaps, and the freed large collections. */
   readonly cache: () => {
     readonly heldBytes: number;
+    /** The changes that are not flushed yet. */
     readonly dirtyBytes: number;
+    /** The gaps between records. */
     readonly freeBytes: number;
+    /** The number of large collections that were freed. */
     readonly freedObjects: number;
   };
   readonly dumps: Dumps;

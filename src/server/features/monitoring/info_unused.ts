@@ -55,11 +55,10 @@ const FIELDS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-const TEXTS = new Map(
-  Object.entries(FIELDS).map((
-    [section, names],
-  ) => [section, formatLines(names.map((name) => [name, 0]))]),
-);
+const TEXTS = new Map<string, string>();
+for (const [section, names] of Object.entries(FIELDS)) {
+  TEXTS.set(section, formatLines(names.map((name) => [name, 0])));
+}
 
 /** The lines of a section whose values are always 0. */
 export function unusedText(section: string): string {

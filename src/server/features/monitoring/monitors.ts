@@ -58,9 +58,8 @@ export class Monitors {
   }
 
   add(monitor: Monitor): void {
-    const tenantMonitors = this.#monitors.get(monitor.tenant) ?? new Set();
     if (this.#monitors.size === 0) this.#onChange(true);
-    this.#monitors.set(monitor.tenant, tenantMonitors.add(monitor));
+    this.#monitors.getOrInsert(monitor.tenant, new Set()).add(monitor);
   }
 
   remove(monitor: Monitor): void {
@@ -110,6 +109,7 @@ export class Monitors {
   }
 }
 
+/** Any byte but printable ASCII, and also `"` and `\`. */
 const NEEDS_ESCAPE = /[^ !#-[\]-~]/;
 const BYTE_TEXTS = Array.from({ length: 256 }, (_, code) => {
   const char = String.fromCharCode(code);

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
-import type { RunnableCommand } from "../../../commands/command.ts";
 import {
   type KeyUseElsewhere,
   USE_UNKNOWN,
@@ -18,6 +17,8 @@ import { qualifiedName } from "../../clients/watches.ts";
 import { runsScript, withoutWrappers } from "../../entries/run_as.ts";
 import type { PeerMessages } from "../../peer_link.ts";
 import { PeerQuestion } from "./peer_question.ts";
+import { maxOf, minOf } from "../../../base/arrays.ts";
+import type { QueuedCommand } from "../../clients/transaction.ts";
 
 const ANSWER_MS_MAX = 1000;
 /** A question also has the keys of later requests in the pipeline, up to about this many. */
@@ -126,11 +127,7 @@ export class PeerKeyUse implements Rule {
   /** The keys whose use a command may ask for. */
   #keysOf(
     session: Session,
-    { command, argv: request, db }: {
-      command: RunnableCommand;
-      argv: readonly Bytes[];
-      db: number;
-    },
+    { command, argv: request, db }: QueuedCommand,
   ): readonly Key[] {
     const args = withoutWrappers(request);
     if (isUseCommand(command.name)) return [[db, args[2]]];
@@ -164,11 +161,8 @@ export class PeerKeyUse implements Rule {
     } else {
       for (const [at, [db, key]] of keys.entries()) {
         report.useByName.set(qualifiedName(db, key), {
-          idleS: answers.reduce(
-            (least, values) => Math.min(least, Number(values![2 * at])),
-            Infinity,
-          ),
-          uses: answers.reduce((most, values) => Math.max(most, Number(values![2 * at + 1])), 0),
+          idleS: minOf(answers.map((values) => Number(values![2 * at]))),
+          uses: maxOf(answers.map((values) => Number(values![2 * at + 1])), 0),
         });
       }
     }

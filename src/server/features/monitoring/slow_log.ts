@@ -98,9 +98,7 @@ export class SlowLog extends CommandLog {
     this.counts.add(durationMs);
     const command = resolve(argv);
     if (command instanceof ErrorReply) return;
-    const counts = this.countsByCommand.get(command.name) ?? new SlowCounts();
-    this.countsByCommand.set(command.name, counts);
-    counts.add(durationMs);
+    this.countsByCommand.getOrInsertComputed(command.name, () => new SlowCounts()).add(durationMs);
   }
 
   resetCounts(): void {

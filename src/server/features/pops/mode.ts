@@ -24,7 +24,7 @@ export function popDeliveryOf(
 ): PopDelivery {
   if (version < SINCE.heldPops) return "at-most-once";
   return (tenants.of(tenant).settings[POP_DELIVERY] ?? settings.find(POP_DELIVERY) ??
-    ofLeader(settings)) as PopDelivery;
+    leaderModeOf(settings)) as PopDelivery;
 }
 
 /** Why this node's `--pop-delivery` is not in force; undefined if it is. */
@@ -33,11 +33,12 @@ export function whyNotInForce(
   settings: SettingsTable,
 ): string | undefined {
   const wanted = config.text("pop-delivery");
-  if (settings.find(POP_DELIVERY) !== undefined || ofLeader(settings) === wanted) return undefined;
-  return `the leader has ${ofLeader(settings)}: start all nodes with one value, or use CONFIG SET`;
+  const leaderMode = leaderModeOf(settings);
+  if (settings.find(POP_DELIVERY) !== undefined || leaderMode === wanted) return undefined;
+  return `the leader has ${leaderMode}: start all nodes with one value, or use CONFIG SET`;
 }
 
 /** The mode that the latest leader was started with. */
-function ofLeader(settings: SettingsTable): Bytes {
+function leaderModeOf(settings: SettingsTable): Bytes {
   return settings.find(POP_DELIVERY_OF_LEADER) ?? POP_DELIVERY_UNLOGGED;
 }

@@ -253,6 +253,7 @@ class StateWriter {
     output.time(earliestMs);
     output.length(count);
     for (const { name, value, expireAtMs } of this.#liveFields(viewed)) {
+      // An expiry is relative to the earliest one, plus 1 because 0 means "no expiry".
       output.length(expireAtMs === NO_EXPIRY ? 0 : expireAtMs - earliestMs + 1);
       output.string(name);
       output.string(value);

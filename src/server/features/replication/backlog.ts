@@ -10,7 +10,7 @@ export interface Addition {
 }
 
 /** The minimum backlog size, as in Redis. */
-const BYTES_MAX_LEAST = 16 * 1024;
+const LIMIT_BYTES_MIN = 16 * 1024;
 
 /** Replaces a dropped addition, so that its text can be freed. */
 const DROPPED: Addition = { index: 0, run: 0, offset: 0, text: "" };
@@ -30,7 +30,7 @@ export class Backlog {
   #holdCount = 0;
   #bytesMax: number;
 
-  constructor(bytesMax = BYTES_MAX_LEAST) {
+  constructor(bytesMax = LIMIT_BYTES_MIN) {
     this.#bytesMax = bytesMax;
   }
 
@@ -40,7 +40,7 @@ export class Backlog {
   }
 
   set bytesMax(bytesMax: number) {
-    this.#bytesMax = Math.max(bytesMax, BYTES_MAX_LEAST);
+    this.#bytesMax = Math.max(bytesMax, LIMIT_BYTES_MIN);
     this.#trim();
   }
 

@@ -22,6 +22,9 @@ const PING_DELAY_MS = 5000;
 const OUTPUT_POLL_MS = 2;
 const CHUNK_BYTES = 256 * 1024;
 
+/** The arguments of PSYNC. `offset` is the first byte that the replica needs, counting from 1. */
+type SyncPosition = readonly [id: Bytes, offset: number];
+
 /** A connected replica. */
 export interface Replica {
   readonly session: Session;
@@ -163,7 +166,7 @@ export class Replicas {
   }
 
   /** PSYNC id offset, or SYNC without a position. The session gets the stream from now on. */
-  begin(session: Session, position?: readonly [id: Bytes, offset: number]): void {
+  begin(session: Session, position?: SyncPosition): void {
     session.type = "slave";
     session.replicationCommand = position === undefined ? "sync" : "psync";
     session.replyMode = "off";
@@ -215,7 +218,7 @@ export class Replicas {
       .finally(() => this.#isStepRunning = false);
   }
 
-  async #begin(replica: Replica, position?: readonly [id: Bytes, offset: number]): Promise<void> {
+  async #begin(replica: Replica, position?: SyncPosition): Promise<void> {
     const { session } = replica;
     const { isFollowing, state: { link } } = this.#options.metadata.source;
     // Two servers that replicate from each other would repeat full syncs forever.
@@ -227,22 +230,24 @@ export class Replicas {
     if (position === undefined && this.#rdbOnlySessions.has(session)) {
       return this.#sendOnlyFile(session);
     }
+    const [wantedId, wantedOffset = 0] = position ?? [];
+    const wantsThisStream = () => wantedId !== undefined && wantedId === this.id;
     // An idle stream (not `isFollowed`) must be resumed before a replica may continue it.
-    if (position !== undefined && position[0] === this.id && !stream.isFollowed) {
+    if (wantsThisStream() && !stream.isFollowed) {
       const reply = await this.#runStep("resume");
       if (reply instanceof ErrorReply) return session.sendBytes(`-${reply.text}\r\n`);
     }
     const { run, offset } = stream.state;
-    if (position !== undefined && position[0] === this.id && stream.isFollowed) {
-      // PSYNC names the first byte that the replica needs, counting from 1.
-      const missing = backlog.since(run, position[1] - 1, offset);
+    if (wantsThisStream() && stream.isFollowed) {
+      const missing = backlog.since(run, wantedOffset - 1, offset);
       if (missing !== undefined) {
         this.syncs.partial++;
         session.sendBytes(`+CONTINUE ${this.id}\r\n`);
         return this.#goOnline(replica, missing);
       }
     }
-    if (position !== undefined && position[0] !== "?") this.syncs.refused++;
+    // The id "?" asks for a full sync.
+    if (wantedId !== undefined && wantedId !== "?") this.syncs.refused++;
     this.syncs.full++;
     const release = backlog.hold();
     try {

@@ -138,8 +138,7 @@ function contestedSlots(holders: readonly SlotHolder[]): Map<string, SlotRange[]
     overlapping = overlapping.filter(({ range }) => range[1] >= first);
     for (const { id, range } of overlapping) {
       const pair = [id, next.id].map(shortShardId).sort().join(" and ");
-      if (!contested.has(pair)) contested.set(pair, []);
-      contested.get(pair)!.push([first, Math.min(last, range[1])]);
+      contested.getOrInsert(pair, []).push([first, Math.min(last, range[1])]);
     }
     overlapping.push(next);
   }
@@ -150,10 +149,11 @@ export function unownedSlots(holders: readonly SlotHolder[]): SlotRange[] {
   const ranges = holders.flatMap(({ slots, released = [] }) => [...slots, ...released]);
   const gaps: SlotRange[] = [];
   let next = 0;
-  for (const [first, last] of [...ranges.sort(([a], [b]) => a - b), [SLOTS, SLOTS]]) {
+  for (const [first, last] of ranges.sort(([a], [b]) => a - b)) {
     if (first > next) gaps.push([next, first - 1]);
     next = Math.max(next, last + 1);
   }
+  if (next < SLOTS) gaps.push([next, SLOTS - 1]);
   return gaps;
 }
 

@@ -94,9 +94,8 @@ export function reportFor(own: ShardReport, receiver: ShardReport | undefined): 
 /** Distinguishes two rosters of the same version, which a first shard with older data can make. */
 function rosterDigest({ ops: { shards }, metadata: { tenants } }: ShardOptions): number {
   const { roster } = shards.state;
-  if (!rosterDigests.has(roster)) {
+  return rosterDigests.getOrInsertComputed(roster, () => {
     const names = [...tenants.all].map(({ id, name }) => `${id} ${name}`).sort();
-    rosterDigests.set(roster, crc32(`${roster.shards.map(({ id }) => id)} ${names}`));
-  }
-  return rosterDigests.get(roster)!;
+    return crc32(`${roster.shards.map(({ id }) => id)} ${names}`);
+  });
 }
