@@ -39,8 +39,8 @@ export class CertificateFiles {
   #defects: readonly Defect[] = [];
   /** Why the current content of the files is not in use; undefined if it is. */
   #rejection: string | undefined;
-  /** The Unix time at which the certificate in use is next checked, and its defects are logged. */
-  #reviewDueMs = -Infinity;
+  /** The Unix time at which the problems of the certificate in use are logged again. */
+  #reminderDueMs = 0;
   readonly #config: TlsConfig;
   readonly #logger: Logger;
   readonly #onChange: (material: TlsMaterial) => void;
@@ -55,7 +55,8 @@ export class CertificateFiles {
       this.#material = readMaterial(config);
       assertLoadable(this.#material);
       checkContext(this.#material);
-      this.#reviewCertificate();
+      this.#inspect(SYSTEM_CLOCK.wallMs());
+      this.#logProblems(SYSTEM_CLOCK.wallMs());
     } catch (error) {
       throw new CertificateError(`Cannot use the TLS certificate: ${messageOf(error)}`);
     }
@@ -69,9 +70,11 @@ export class CertificateFiles {
 
   /** The certificate's status for the health model. */
   get health(): CertificateHealth {
-    // An expiry is reported as a separate problem.
+    // The health model reports a passed `certificateExpiresMs` itself, so omit the same defect.
     const isExpired = this.#expiry.atMs < SYSTEM_CLOCK.wallMs();
-    const defects = this.#defects.filter(({ kind }) => !isExpired || kind !== "expired");
+    const defects = isExpired
+      ? this.#defects.filter(({ kind }) => kind !== "expired")
+      : this.#defects;
     return {
       certificateExpiresMs: this.#expiry.atMs,
       certificateNoticeMs: this.#expiry.noticeMs,
@@ -107,19 +110,31 @@ export class CertificateFiles {
     return defectsOf(material, { nowMs, isServer, isForPeers: peers !== "off", former });
   }
 
-  /** Checks the certificate in use. Logs its defects when they change, and once a day. */
+  /** Checks the certificate in use again, because the passing of time may add or cure a defect. */
   #reviewCertificate(): void {
     const nowMs = SYSTEM_CLOCK.wallMs();
-    const previousReason = textOf(this.#defects);
-    const isDue = nowMs >= this.#reviewDueMs;
-    // The first review is always due, and there is no expiry before it.
-    if (!isDue && previousReason === "" && nowMs < this.#expiry.atMs) return;
+    const isReminderDue = nowMs >= this.#reminderDueMs;
+    const isStillValid = this.#defects.length === 0 && nowMs < this.#expiry.atMs;
+    if (isStillValid && !isReminderDue) return;
+    const previousDefects = textOf(this.#defects);
+    this.#inspect(nowMs);
+    if (isReminderDue || textOf(this.#defects) !== previousDefects) this.#logProblems(nowMs);
+  }
+
+  /** Finds the expiries and the defects of the certificate in use. */
+  #inspect(nowMs: number): void {
     this.#expiries = expiriesOf(this.#material, nowMs);
     this.#defects = this.#defectsOf(this.#material);
-    const reason = textOf(this.#defects);
-    if (!isDue && reason === previousReason) return;
+  }
+
+  /**
+   * Logs the defects, or else a near expiry. The reminder follows after a day, or earlier if the
+   * warning period of an expiry begins.
+   */
+  #logProblems(nowMs: number): void {
     const warningTimesMs = this.#expiries.map(({ atMs, noticeMs }) => atMs - noticeMs);
-    this.#reviewDueMs = minOf([nowMs + DAY_MS, ...warningTimesMs.filter((ms) => ms > nowMs)]);
+    this.#reminderDueMs = minOf([nowMs + DAY_MS, ...warningTimesMs.filter((ms) => ms > nowMs)]);
+    const reason = textOf(this.#defects);
     const { atMs, authority } = this.#expiry;
     if (reason !== "") this.#logger.error("the TLS certificate in use is invalid", { reason });
     else if (isExpiring(this.#expiry, nowMs)) {
@@ -160,8 +175,8 @@ export class CertificateFiles {
     this.#onChange(material);
     this.#material = material;
     this.#logger.info("new TLS certificate loaded");
-    this.#reviewDueMs = -Infinity;
-    this.#reviewCertificate();
+    this.#inspect(SYSTEM_CLOCK.wallMs());
+    this.#logProblems(SYSTEM_CLOCK.wallMs());
   }
 }
 

@@ -54,6 +54,8 @@ const NOT_JOINED_HINT =
  * as long as a request.
  */
 const FRAME_PAYLOAD_BYTES_MAX = 80 * 1024 * 1024;
+/** How often a stopping leader checks whether another voter has taken over. */
+const HANDOVER_POLL_MS = 5;
 
 export interface ClusterNodeOptions extends Omit<NodeCoreOptions, "restartToJoin"> {
   readonly purger: LogPurger;
@@ -232,7 +234,7 @@ export class ClusterNode {
     } catch (error) {
       if (isPeerPortFixed || errnoOf(error) !== "EADDRINUSE") throw error;
       logger.warn("peer port in use, taking a free one", { port: peerPort });
-      this.#peers = this.#makePeers(0);
+      this.#peers = this.#makePeers(/* any free port */ 0);
       await this.#peers.listen();
     }
   }
@@ -382,7 +384,7 @@ export class ClusterNode {
       // Raft refuses transfers for a while after a failed one.
       const refusal = group.transferLeader(/* the most advanced voter */ 0);
       if (refusal !== undefined && refusal !== "transferring") return;
-      await sleep(this.#options.outside.clock, 5);
+      await sleep(this.#options.outside.clock, HANDOVER_POLL_MS);
     }
   }
 
@@ -430,7 +432,7 @@ export class ClusterNode {
       removed: () => this.#members.onRefusedAsRemoved(),
       stranger: (address) => this.watch?.onStranger(address),
       pingPayload: () => this.#peerTimes.pingPayload(),
-      onPing: (from, word) => this.#peerTimes.receivePing(from, word),
+      onPing: (from, payload) => this.#peerTimes.receivePing(from, payload),
       sending: (bytes) => budget.allocates(OUTPUT_FACTOR * bytes),
       onMessage: (from, frame) => {
         budget.allocates(INPUT_FACTOR * frame.payload.length);

@@ -62,7 +62,7 @@ export const StandingSchema = v.variant("state", [
 export type Standing = v.InferOutput<typeof StandingSchema>;
 
 /** The answer to a request to join. */
-export const AdmissionSchema = v.variant("ok", [
+const AdmissionSchema = v.variant("ok", [
   v.strictObject({
     ok: v.literal(true),
     id: v.number(),
@@ -266,11 +266,12 @@ export class Founding {
       // If this node is among the founders of that cluster, it takes its place there. Otherwise it
       // asks to join as a new node, unless it has promised to found another cluster.
       const isFounder = answer.roster?.some(({ bootId }) => bootId === this.#record.bootId);
-      if (isFounder === true && answer.roster !== null) this.#found(answer.roster);
-      else if (
-        isAddressTaken || promised.length > 0 || !(await this.#join(locations[i]))
-      ) continue;
-      return true;
+      if (isFounder === true && answer.roster !== null) {
+        this.#found(answer.roster);
+        return true;
+      }
+      const mayJoin = !isAddressTaken && promised.length === 0;
+      if (mayJoin && await this.#join(locations[i])) return true;
     }
     const hasCluster = answers.some((answer) => answer?.state === "member");
     // Stop reporting other new nodes as seen. They may not reach the existing cluster, and must not

@@ -132,8 +132,7 @@ export function maxNodeCount(nodes: ReadonlyMap<string, string | undefined>): nu
   const families = new Map<number, Set<string>>();
   for (const [location, id] of nodes) {
     const family = isIP(splitAddress(location).host);
-    const found = families.get(family) ?? new Set();
-    families.set(family, found.add(id ?? location));
+    families.getOrInsert(family, new Set()).add(id ?? location);
   }
   return maxOf([...families.values()].map(({ size }) => size), 0);
 }

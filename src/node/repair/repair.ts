@@ -286,7 +286,7 @@ class Repair {
     const intake = this.#intake = new SnapshotIntake({ store, clock, logger, fatal });
     await this.#listen();
     const after = log.snapshot.index;
-    const isReceived = (): boolean => (store.current?.index ?? -1) >= after;
+    const isReceived = (): boolean => store.current !== undefined && store.current.index >= after;
     do {
       intake.resume();
       await this.#fetchSnapshot(after, isReceived);
@@ -377,7 +377,7 @@ class Repair {
       await this.#peers.listen();
     } catch (error) {
       if (this.#context.config.isPeerPortFixed || errnoOf(error) !== "EADDRINUSE") throw error;
-      this.#peers = this.#makePeers(0);
+      this.#peers = this.#makePeers(/* any free port */ 0);
       await this.#peers.listen();
     }
   }

@@ -21,7 +21,14 @@ const INTERVAL_MS_MIN = 1000;
 /** Larger values get no DUMP payload, and must be restored with a key restore. */
 const PAYLOAD_BYTES_MAX = 64 * 1024;
 
-/** Records the values that one key has while a log is replayed. */
+/** When a version arose, and how many entries have changed the key since the previous version. */
+type Change = Pick<KeyVersion, "index" | "timeMs" | "changes">;
+
+/**
+ * Records the values that one key has while a log is replayed. A change is noted when it happens.
+ * Its value is read later, before the first entry of another interval, so that all changes of an
+ * interval cost one read.
+ */
 export class KeyVersions implements ReplayObserver {
   readonly isIdle = false;
   readonly #db: number;
@@ -33,7 +40,7 @@ export class KeyVersions implements ReplayObserver {
   /** The entry that is being applied. */
   #entry = { index: 0, timeMs: 0 };
   /** The latest change, while its value is not read yet. */
-  #pendingChange: Pick<KeyVersion, "index" | "timeMs" | "changes"> | undefined;
+  #pendingChange: Change | undefined;
 
   /** Of the values up to `sinceMs`, only the last is recorded. */
   constructor(db: number, key: Bytes, sinceMs: number) {
@@ -53,12 +60,16 @@ export class KeyVersions implements ReplayObserver {
   }
 
   touched(kind: TouchKind, db: number, key: Bytes): void {
-    // For "swap", `key` holds the id of the other database.
-    const affectsKey = kind === "swap"
-      ? db === this.#db || Number(key) === this.#db
-      : db === this.#db && (kind === "flush" || (key === this.#key && !isSignalOnly(kind)));
-    if (!affectsKey || this.#pendingChange?.index === this.#entry.index) return;
+    const isEntryCounted = this.#pendingChange?.index === this.#entry.index;
+    if (isEntryCounted || !this.#affectsKey(kind, db, key)) return;
     this.#pendingChange = { ...this.#entry, changes: (this.#pendingChange?.changes ?? 0) + 1 };
+  }
+
+  #affectsKey(kind: TouchKind, db: number, key: Bytes): boolean {
+    // For "swap", `key` holds the id of the other database.
+    if (kind === "swap") return db === this.#db || Number(key) === this.#db;
+    if (db !== this.#db) return false;
+    return kind === "flush" || (key === this.#key && !isSignalOnly(kind));
   }
 
   /** Returns the versions, oldest first, once the replay has ended. */
@@ -72,7 +83,8 @@ export class KeyVersions implements ReplayObserver {
   }
 
   /**
-   * Records the first version: the value in the snapshot, or the value when the key's slot arrived.
+   * Notes the first version: the value in the snapshot, or the value when the key's slot arrived.
+   * Discards all versions while another shard owns the slot.
    */
   #startIfOwned({ ops: { applied, shards } }: NodeStorage): void {
     if (shards.isSharded && !shards.owns(keySlot(this.#key))) {
@@ -86,6 +98,7 @@ export class KeyVersions implements ReplayObserver {
     this.#pendingChange = { ...this.#entry, changes: 0 };
   }
 
+  /** All time up to `#sinceMs` is one interval. */
   #isSameInterval(earlierMs: number, laterMs: number): boolean {
     if (earlierMs <= this.#sinceMs) return laterMs <= this.#sinceMs;
     if (this.#intervalMs === 0) return false;
@@ -125,23 +138,24 @@ const CELL_BYTES = 256;
 const LAST_PREVIEW_INDEX = `${PREVIEW_ELEMENTS - 1}`;
 const COUNT_OPTION = ["COUNT", `${PREVIEW_ELEMENTS}`];
 
-/**
- * For each collection type: the command for its length, the command for its first elements, and the
- * number of reply items per element.
- */
-const COLLECTIONS: Readonly<Record<string, readonly [Bytes, readonly Bytes[], number]>> = {
-  list: ["LLEN", ["LRANGE", "0", LAST_PREVIEW_INDEX], 1],
-  hash: ["HLEN", ["HSCAN", "0", ...COUNT_OPTION], 2],
-  set: ["SCARD", ["SSCAN", "0", ...COUNT_OPTION], 1],
-  zset: ["ZCARD", ["ZSCAN", "0", ...COUNT_OPTION], 2],
-  stream: ["XLEN", ["XREVRANGE", "+", "-", ...COUNT_OPTION], 1],
+/** How to read a collection. The commands omit the key. */
+interface CollectionReads {
+  readonly length: Bytes;
+  readonly preview: readonly Bytes[];
+  /** The number of items in the reply to `preview` that make up one element. */
+  readonly itemsPerElement: number;
+}
+
+const COLLECTIONS: Readonly<Record<string, CollectionReads>> = {
+  list: { length: "LLEN", preview: ["LRANGE", "0", LAST_PREVIEW_INDEX], itemsPerElement: 1 },
+  hash: { length: "HLEN", preview: ["HSCAN", "0", ...COUNT_OPTION], itemsPerElement: 2 },
+  set: { length: "SCARD", preview: ["SSCAN", "0", ...COUNT_OPTION], itemsPerElement: 1 },
+  zset: { length: "ZCARD", preview: ["ZSCAN", "0", ...COUNT_OPTION], itemsPerElement: 2 },
+  stream: { length: "XLEN", preview: ["XREVRANGE", "+", "-", ...COUNT_OPTION], itemsPerElement: 1 },
 };
 
-function describe(
-  saved: SavedKeys,
-  db: number,
-  key: Bytes,
-): Omit<KeyVersion, "index" | "timeMs" | "changes"> {
+/** Reads a key's current type, length, expiry and preview, and its payload if that is small. */
+function describe(saved: SavedKeys, db: number, key: Bytes): Omit<KeyVersion, keyof Change> {
   const run = ([name, ...more]: readonly Bytes[]) => saved.runRead(db, [name, key, ...more]);
   const type = saved.typeOf(db, key);
   if (type === "none") return { type, length: 0, expireAtMs: -1, preview: [] };
@@ -159,16 +173,26 @@ function describe(
     return { ...common, length: text.length, preview: [[text.slice(0, PREVIEW_BYTES)]] };
   }
   if (!Object.hasOwn(COLLECTIONS, type)) return { ...common, length: 0, preview: [] };
-  const [lengthCommand, previewCommand, itemsPerElement] = COLLECTIONS[type];
-  const reply = run(previewCommand);
-  const found = previewCommand[0].endsWith("SCAN") ? (reply as readonly Reply[])[1] : reply;
+  const reads = COLLECTIONS[type];
+  const preview = previewRows(run(reads.preview), reads);
+  return { ...common, length: Number(run([reads.length])), preview };
+}
+
+/** Converts the reply to a collection's preview command into one row for each element. */
+function previewRows(
+  reply: Reply,
+  { preview: [name], itemsPerElement }: CollectionReads,
+): Bytes[][] {
+  // The reply of a scan is [cursor, items].
+  const found = name.endsWith("SCAN") ? (reply as readonly Reply[])[1] : reply;
   const items = (found instanceof BulkArray ? decodeBulkArray(found) : found) as readonly unknown[];
-  const preview: Bytes[][] = [];
-  for (let at = 0; at < items.length && preview.length < PREVIEW_ELEMENTS; at += itemsPerElement) {
+  const rows: Bytes[][] = [];
+  for (let at = 0; at < items.length && rows.length < PREVIEW_ELEMENTS; at += itemsPerElement) {
+    // Flatten, because a stream entry is [id, [field, value, ...]].
     const cells = items.slice(at, at + itemsPerElement).flat(2).slice(0, PREVIEW_ELEMENTS);
-    preview.push(cells.map((cell) => shortened(String(cell))));
+    rows.push(cells.map((cell) => shortened(String(cell))));
   }
-  return { ...common, length: Number(run([lengthCommand])), preview };
+  return rows;
 }
 
 /** A map becomes a line for each entry. */
