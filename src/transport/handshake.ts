@@ -80,11 +80,9 @@ const HelloSchema = v.object({
 });
 
 const ChallengeSchema = v.strictObject({ nonce: Hex32Schema });
-const ProofSchema = v.strictObject({ proof: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)) });
-const WelcomeSchema = v.object({
-  ...IDENTITY,
-  proof: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)),
-});
+const HmacSchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
+const ProofSchema = v.strictObject({ proof: HmacSchema });
+const WelcomeSchema = v.object({ ...IDENTITY, proof: HmacSchema });
 const RefusalSchema = v.strictObject({ reason: v.pipe(v.string(), v.maxLength(500)) });
 
 export type Hello = v.InferOutput<typeof HelloSchema> & NewestVersion;

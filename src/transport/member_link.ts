@@ -27,6 +27,10 @@ const STALL_MS = 2000;
  */
 const PINGS_UNHEARD_MAX = 3;
 const EMPTY_PAYLOAD = new Uint8Array(0);
+/** The payload of the frames `delivered` and `backlog` is one double. */
+const NUMBER_BYTES = 8;
+/** The reason for a close that needs no explanation. */
+const NO_REASON = "";
 
 /**
  * The two TCP connections to a member. The message connection carries frames in order. While it has
@@ -41,9 +45,12 @@ export class MemberLink {
   #control: PeerConnection | undefined;
   readonly #clock: Clock;
   readonly #onTransfer: (transfer: Transfer) => void;
-  /** The send time of each undelivered block of `BACKLOG_BYTES`, oldest first. */
-  readonly #sentBlocks: { readonly sentBytes: number; readonly atMs: number }[] = [];
-  #lastBlockEndBytes = 0;
+  /**
+   * Dates the backlog: one mark for each `BACKLOG_BYTES` that are sent but not delivered, oldest
+   * first. A mark has the value of `messages.sentBytes` at the time `atMs`.
+   */
+  readonly #marks: { readonly sentBytes: number; readonly atMs: number }[] = [];
+  #sentBytesAtLastMark = 0;
   /** The bytes sent on the message connection that the peer has reported as delivered. */
   #deliveredBytes = 0;
   /** The bytes received on the message connection that this node has reported to the peer. */
@@ -54,7 +61,7 @@ export class MemberLink {
   /** When a report was last sent or received. */
   #lastReportAtMs = -Infinity;
   /** `messages.sentBytes` at the last ping. */
-  #bytesAtPing = 0;
+  #sentBytesAtPing = 0;
 
   /** `onTransfer` is called repeatedly during a large transfer in either direction. */
   constructor(messages: PeerConnection, clock: Clock, onTransfer: (transfer: Transfer) => void) {
@@ -66,7 +73,7 @@ export class MemberLink {
       this.#reportTimer ??= clock.after(REPORT_MS, () => {
         this.#reportTimer = undefined;
         this.#reportDelivery();
-        this.#onProgress(/* isInbound */ true, /* backlogMs */ 0);
+        this.#onProgress({ isInbound: true, backlogMs: 0 });
       });
     };
   }
@@ -78,7 +85,7 @@ export class MemberLink {
 
   /** Takes a new control connection, in place of any other. */
   attach(control: PeerConnection): void {
-    this.#control?.close("");
+    this.#control?.close(NO_REASON);
     this.#control = control;
     this.#reportDelivery();
   }
@@ -95,21 +102,25 @@ export class MemberLink {
     const isSent = this.messages.send(type, payload);
     if (!hadBacklog && this.#hasBacklog) this.#backlogMovedAtMs = this.#clock.monotonicMs();
     const { sentBytes } = this.messages;
-    if (sentBytes - this.#lastBlockEndBytes >= BACKLOG_BYTES && this.control !== undefined) {
-      this.#lastBlockEndBytes = sentBytes;
-      this.#sentBlocks.push({ sentBytes, atMs: this.#clock.monotonicMs() });
+    if (sentBytes - this.#sentBytesAtLastMark >= BACKLOG_BYTES && this.control !== undefined) {
+      this.#sentBytesAtLastMark = sentBytes;
+      this.#marks.push({ sentBytes, atMs: this.#clock.monotonicMs() });
     }
     return isSent;
   }
 
   /** Handles a frame of the control connection. Returns false if it is not about the link. */
   receive({ type, payload }: Frame): boolean {
-    if (type === FRAME.busy) this.messages.pingsUnheard = 0;
-    else if (payload.length < 8) return false;
-    else if (type === FRAME.delivered) this.#onDeliveryReport(payload.readDoubleBE(0));
-    else if (type === FRAME.backlog) {
-      this.#onProgress(/* isInbound */ true, payload.readDoubleBE(0));
-    } else return false;
+    if (type === FRAME.busy) {
+      // The peer is alive, although it is too busy to answer pings.
+      this.messages.pingsUnheard = 0;
+      return true;
+    }
+    const isReport = type === FRAME.delivered || type === FRAME.backlog;
+    if (!isReport || payload.length < NUMBER_BYTES) return false;
+    const value = payload.readDoubleBE(0);
+    if (type === FRAME.delivered) this.#onDeliveryReport(value);
+    else this.#onProgress({ isInbound: true, backlogMs: value });
     return true;
   }
 
@@ -122,9 +133,10 @@ export class MemberLink {
       if (each.pingsUnheard > PINGS_UNHEARD_MAX) each.close("it does not respond");
     }
     (this.control ?? messages).send(FRAME.ping, payload);
-    const isIdle = messages.sentBytes === this.#bytesAtPing;
+    // The peer must hear something on the message connection too, or it closes that connection.
+    const isIdle = messages.sentBytes === this.#sentBytesAtPing;
     if (isIdle) messages.send(FRAME.ping, EMPTY_PAYLOAD);
-    this.#bytesAtPing = messages.sentBytes;
+    this.#sentBytesAtPing = messages.sentBytes;
   }
 
   /** Sends a keepalive for both connections during a long event loop iteration. */
@@ -135,7 +147,7 @@ export class MemberLink {
   close(reason: string): void {
     this.#reportTimer?.cancel();
     this.messages.close(reason);
-    this.#control?.close("");
+    this.#control?.close(NO_REASON);
   }
 
   get #hasBacklog(): boolean {
@@ -155,17 +167,20 @@ export class MemberLink {
    * Handles the peer's delivery report. Answers with the age of the remaining backlog, because only
    * the sending side knows that age.
    */
-  #onDeliveryReport(bytes: number): void {
-    const nowMs = this.#backlogMovedAtMs = this.#clock.monotonicMs();
-    this.#deliveredBytes = bytes;
-    while (this.#sentBlocks[0]?.sentBytes <= bytes) this.#sentBlocks.shift();
-    const ageMs = this.#hasBacklog ? nowMs - (this.#sentBlocks[0]?.atMs ?? nowMs) : 0;
-    if (ageMs >= BACKLOG_MS_MIN) this.#sendNumber(FRAME.backlog, ageMs);
-    this.#onProgress(/* isInbound */ false, ageMs >= BACKLOG_MS_MIN ? ageMs : 0);
+  #onDeliveryReport(deliveredBytes: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#backlogMovedAtMs = nowMs;
+    this.#deliveredBytes = deliveredBytes;
+    const marks = this.#marks;
+    while (marks.length > 0 && marks[0].sentBytes <= deliveredBytes) marks.shift();
+    const ageMs = this.#hasBacklog && marks.length > 0 ? nowMs - marks[0].atMs : 0;
+    const backlogMs = ageMs >= BACKLOG_MS_MIN ? ageMs : 0;
+    if (backlogMs > 0) this.#sendNumber(FRAME.backlog, backlogMs);
+    this.#onProgress({ isInbound: false, backlogMs });
   }
 
   #sendNumber(type: number, value: number): void {
-    const payload = Buffer.allocUnsafe(8);
+    const payload = Buffer.allocUnsafe(NUMBER_BYTES);
     payload.writeDoubleBE(value);
     this.control?.send(type, payload);
   }
@@ -174,9 +189,9 @@ export class MemberLink {
    * Calls `onTransfer`, but only if delivery reports follow each other closely. An occasional
    * report proves no large transfer, because heartbeats alone also add up to `BACKLOG_BYTES`.
    */
-  #onProgress(isInbound: boolean, backlogMs: number): void {
+  #onProgress(transfer: Transfer): void {
     const previousMs = this.#lastReportAtMs;
     this.#lastReportAtMs = this.#clock.monotonicMs();
-    if (this.#lastReportAtMs - previousMs < STALL_MS) this.#onTransfer({ isInbound, backlogMs });
+    if (this.#lastReportAtMs - previousMs < STALL_MS) this.#onTransfer(transfer);
   }
 }
