@@ -69,10 +69,10 @@ export class EventQueue {
       // A surrogate pair stays together.
       if (event.text.codePointAt(end - 1)! > 0xffff) end++;
       text += event.text.slice(this.#firstEventOffset, end);
-      // The offset wraps to 0 when the whole item is taken.
-      this.#firstEventOffset = end % event.text.length;
-      this.#isInEvent = this.#firstEventOffset > 0 || !event.text.endsWith(EVENT_END);
-      if (this.#firstEventOffset > 0) break;
+      const hasRest = end < event.text.length;
+      this.#firstEventOffset = hasRest ? end : 0;
+      this.#isInEvent = hasRest || !event.text.endsWith(EVENT_END);
+      if (hasRest) break;
       block.shift();
       if (block.length === 0) this.#blocks.shift();
       this.#messages.release(event);

@@ -123,8 +123,8 @@ export class BatchSession extends Session {
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     const { answers: { unread }, metrics } = this.#server;
     const bytes = memoryBytes(reply);
-    const isLong = this.#heldBytes + bytes >
-      (this.#server.budget.isShort ? LONG_OUTPUT_BYTES : OUTPUT_CHUNK_BYTES);
+    const shortBytesMax = this.#server.budget.isShort ? LONG_OUTPUT_BYTES : OUTPUT_CHUNK_BYTES;
+    const isLong = this.#heldBytes + bytes > shortBytesMax;
     const refusal = isLong && onNoSpace
       ? unread.errorIfNoSpace(reply, bytes, onNoSpace, this.#heldBytes)
       : undefined;

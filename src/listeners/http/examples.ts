@@ -13,7 +13,8 @@ export const JSON_EXAMPLES = 'POST / takes a command, such as ["SET","key","valu
  */
 export function withPathExamples(reply: Reply, argv: readonly Bytes[]): Reply {
   if (!(reply instanceof ErrorReply)) return reply;
-  const assumesOtherApi = reply.text.startsWith("ERR unknown command") ||
-    reply.text.startsWith("ERR wrong number of arguments") && /^\{\s*"/.test(argv.at(-1)!);
+  const hasArgumentsInJson = reply.text.startsWith("ERR wrong number of arguments") &&
+    /^\{\s*"/.test(argv.at(-1)!);
+  const assumesOtherApi = hasArgumentsInJson || reply.text.startsWith("ERR unknown command");
   return assumesOtherApi ? new ErrorReply(`${reply.text.trimEnd()}. ${PATH_EXAMPLES}`) : reply;
 }

@@ -62,7 +62,7 @@ export class ParsedHeaders {
  * Parses the headers. `clusterId` identifies the sync tokens of this cluster. `defaultConsistency`
  * is the consistency of requests that ask for none.
  */
-export function parseRequestOptions(
+function parseRequestOptions(
   headers: HttpRequest["headers"],
   clusterId: string,
   defaultConsistency?: Consistency,

@@ -30,7 +30,7 @@ interface BegunRequest {
   readonly dbNumber: number;
   readonly watches: Watches | undefined;
   /** The number of setting changes so far that ran without waiting for earlier requests. */
-  readonly changes: number;
+  readonly pipelinedChanges: number;
 }
 
 /**
@@ -92,7 +92,7 @@ export class ProxiedSession extends RespSession {
       sentMs: sinceMs,
       dbNumber: 0,
       watches: undefined,
-      changes: 0,
+      pipelinedChanges: 0,
     };
     this.#settleIfIdle();
     tunnel.onChange = () => server.answers.touch(this);
@@ -164,7 +164,7 @@ export class ProxiedSession extends RespSession {
         sentMs: attempt.sentMs,
         dbNumber: this.dbNumber,
         watches: this.watches,
-        changes: this.#pipelinedChangeCount,
+        pipelinedChanges: this.#pipelinedChangeCount,
       });
     }
     return true;
@@ -311,9 +311,10 @@ export class ProxiedSession extends RespSession {
     const { attempt, hello, received } = this.#tunnel;
     const answeredCount = this.#begunRequests.length - this.unanswered;
     if (answeredCount > 0) {
-      const { changes } = this.#lastAnswered;
+      const { pipelinedChanges } = this.#lastAnswered;
       this.#lastAnswered = this.#begunRequests.splice(0, answeredCount)[answeredCount - 1];
-      if (changes !== this.#lastAnswered.changes || this.#sentTimeline !== attempt.memoryTimeline) {
+      const haveSettingsChanged = pipelinedChanges !== this.#lastAnswered.pipelinedChanges;
+      if (haveSettingsChanged || this.#sentTimeline !== attempt.memoryTimeline) {
         change ??= this.#state.settings(this.#lastAnswered.dbNumber);
       }
     }
