@@ -18,9 +18,7 @@ export function pushJoined(argv: Bytes[], parts: readonly Bytes[]): void {
   let whole = "";
   for (const part of parts) whole += part;
   argv.push(whole);
-  const others = JOINED_BY_ARGV.get(argv);
-  if (others === undefined) JOINED_BY_ARGV.set(argv, [{ whole, parts }]);
-  else others.push({ whole, parts });
+  JOINED_BY_ARGV.getOrInsert(argv, []).push({ whole, parts });
 }
 
 /** The arguments of this list that came in parts. */
@@ -57,14 +55,15 @@ export function* slicesOf(
   size: number,
   joined: readonly JoinedBytes[] | undefined,
 ): Iterable<Bytes> {
-  let rest = "";
+  // The start of the next slice, taken from the end of earlier parts.
+  let carried = "";
   for (const part of partsOf(bytes, joined) ?? [bytes]) {
     let at = 0;
-    for (let end = size - rest.length; end <= part.length; at = end, end += size) {
-      yield rest + part.slice(at, end);
-      rest = "";
+    for (let end = size - carried.length; end <= part.length; at = end, end += size) {
+      yield carried + part.slice(at, end);
+      carried = "";
     }
-    rest += part.slice(at);
+    carried += part.slice(at);
   }
-  if (rest !== "") yield rest;
+  if (carried !== "") yield carried;
 }

@@ -23,11 +23,6 @@ export function isAfter(a: LogPlace, b: LogPlace): boolean {
   return a.position === b.position ? a.ordinal > b.ordinal : a.position > b.position;
 }
 
-/** Returns the later of two places. */
-export function laterOf(a: LogPlace, b: LogPlace): LogPlace {
-  return isAfter(a, b) ? a : b;
-}
-
 /**
  * Says up to where a subscriber has received its messages, so that another node can continue. The
  * place covers the messages of the log.

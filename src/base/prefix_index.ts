@@ -12,10 +12,9 @@ export class PrefixIndex<Value> {
   #lastRank = 0;
 
   add(prefix: Bytes, value: Value): void {
-    const prefixes = this.#byLength.get(prefix.length) ?? new Map<Bytes, Map<Value, number>>();
-    const values = prefixes.get(prefix) ?? new Map<Value, number>();
+    const prefixes = this.#byLength.getOrInsertComputed(prefix.length, () => new Map());
+    const values = prefixes.getOrInsertComputed(prefix, () => new Map());
     if (!values.has(value)) values.set(value, ++this.#lastRank);
-    this.#byLength.set(prefix.length, prefixes.set(prefix, values));
   }
 
   delete(prefix: Bytes, value: Value): void {

@@ -20,12 +20,7 @@ const stemmers = new Map<string, Stemmer>();
 
 /** The Snowball stemmer of a language. */
 export function stemmerOf(language: string): Stemmer {
-  let stemmer = stemmers.get(language);
-  if (stemmer === undefined) {
-    stemmer = newStemmer(language);
-    stemmers.set(language, stemmer);
-  }
-  return stemmer;
+  return stemmers.getOrInsertComputed(language, newStemmer);
 }
 
 function newStemmer(language: string): Stemmer {

@@ -113,10 +113,7 @@ export class Recorder {
   }
 
   #historyOf(request: Request): KeyHistory {
-    const { key } = request.operation;
-    const known = this.#histories.get(key);
-    if (known !== undefined) return known;
-    const history: KeyHistory = {
+    return this.#histories.getOrInsertComputed(request.operation.key, () => ({
       request,
       start: null,
       baselineRead: undefined,
@@ -124,9 +121,7 @@ export class Recorder {
       calls: 0,
       pendingCalls: new Set(),
       lastIsolatedRead: undefined,
-    };
-    this.#histories.set(key, history);
-    return history;
+    }));
   }
 }
 

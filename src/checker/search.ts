@@ -11,8 +11,8 @@ interface Node {
   readonly isUnknown: boolean;
   /** Whether it changes nothing. If its reply fits now, linearizing it now is as good as later. */
   readonly isNeutral: boolean;
-  /** An earlier operation of unknown outcome with the same effect, which must go first; or -1. */
-  readonly twin: number;
+  /** An earlier operation of unknown outcome with the same effect, which must go first. */
+  readonly twin: number | undefined;
 }
 
 /** A call or a return, in a doubly linked list in the order of time. */
@@ -130,7 +130,7 @@ class Search {
   #linearize(event: Event, isUnknownPass: boolean): boolean {
     const node = this.#nodes[event.number];
     const { operation, isUnknown, isNeutral, twin, end } = node;
-    if (twin >= 0 && !this.#isOptionalLinearized(twin)) return false;
+    if (twin !== undefined && !this.#isOptionalLinearized(twin)) return false;
     const { state, result } = this.#model(this.#state, operation);
     if (!isUnknown && operation.result !== result) return false;
     // An optional write that changes nothing may as well be left out.
@@ -212,12 +212,11 @@ class Search {
    */
   #checkAndRecordTried(state: State): boolean {
     const point = String.fromCharCode(...this.#requiredBits) + (state === null ? "-" : `+${state}`);
-    const tried = this.#triedOrders.get(point) ?? [];
+    const tried = this.#triedOrders.getOrInsert(point, []);
     const isSubset = (optional: Uint16Array) =>
       optional.every((bits, i) => (bits & ~this.#optionalBits[i]) === 0);
     if (tried.some(isSubset)) return true;
     tried.push(this.#optionalBits.slice());
-    this.#triedOrders.set(point, tried);
     return false;
   }
 
@@ -256,7 +255,7 @@ function nodesOf(operations: readonly Operation[]): Node[] {
     const isUnknown = result === undefined;
     if (isUnknown && isRead(name)) continue;
     let end = operation.end;
-    let twin = -1;
+    let twin: number | undefined;
     if (isUnknown) {
       const token = tokenOf(value);
       const isOnlyWriter = name !== "incr" && writers.get(token) === 1;
@@ -267,7 +266,7 @@ function nodesOf(operations: readonly Operation[]): Node[] {
       end = Math.max(end, call);
       if (end === Infinity) {
         const effect = effectOf(operation);
-        twin = lastNodeByEffect.get(effect) ?? -1;
+        twin = lastNodeByEffect.get(effect);
         lastNodeByEffect.set(effect, nodes.length);
       }
     }

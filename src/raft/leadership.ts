@@ -9,6 +9,9 @@ import type { Configuration, NodeId, RaftOptions } from "./types.ts";
  */
 const LEASE_DRIFT_DIVISOR = 10;
 
+/** The fields of `Progress` for which a quorum is computed. */
+type QuorumField = "match" | "roundAcked" | "heardMs";
+
 /** The state that a node has only while it leads. Each term gets a new one. */
 export class Leadership {
   readonly #options: RaftOptions;
@@ -96,14 +99,14 @@ export class Leadership {
     return this.voters.includes(progress) || this.votersOutgoing.includes(progress);
   }
 
-  #majority(voters: readonly Progress[], value: "match" | "roundAcked" | "heardMs"): number {
+  #majority(voters: readonly Progress[], value: QuorumField): number {
     const scratch = this.#scratch;
     for (let at = 0; at < voters.length; at++) scratch[at] = voters[at][value];
     return majorityValue(scratch, voters.length);
   }
 
   /** The largest `value` that a majority has reached, in both halves of a joint configuration. */
-  #quorum(value: "match" | "roundAcked" | "heardMs"): number {
+  #quorum(value: QuorumField): number {
     const incoming = this.#majority(this.voters, value);
     if (this.votersOutgoing.length === 0) return incoming;
     return Math.min(incoming, this.#majority(this.votersOutgoing, value));

@@ -60,7 +60,10 @@ export class ReplySlices {
       if (this.#followingTexts !== undefined) {
         const { done, value } = this.#followingTexts.next();
         if (done) this.#followingTexts = undefined;
-        else [this.#text, this.#textAt] = [value, 0];
+        else {
+          this.#text = value;
+          this.#textAt = 0;
+        }
         continue;
       }
       const cursor = this.#cursors[this.#cursors.length - 1];
@@ -99,6 +102,7 @@ export class ReplySlices {
    */
   #begin(reply: Reply, protocol: Protocol): Bytes {
     const whole = encodeReply(reply, protocol, WHOLE_BYTES_MAX);
+    // The empty string means that the reply is longer.
     if (whole !== "") return whole;
     if (typeof reply === "string") {
       this.#followingTexts = [reply, "\r\n"].values();

@@ -43,9 +43,9 @@ function setTitle(title: string): void {
 /** Bun's `process.title` does not reach the process list. */
 function overwriteArguments(line: Buffer): void {
   const stat = readFileSync("/proc/self/stat", "latin1");
-  const [start, end] = stat.slice(stat.lastIndexOf(")") + 2).split(" ").slice(ARG_START_FIELD).map(
-    Number,
-  );
+  // The name is in parentheses, and may itself contain spaces and parentheses.
+  const fieldsAfterName = stat.slice(stat.lastIndexOf(")") + ") ".length).split(" ");
+  const [start, end] = fieldsAfterName.slice(ARG_START_FIELD).map(Number);
   // An emulator may report no addresses.
   if (end - start !== line.length) return;
   pinnedSource = new Uint8Array(new ArrayBuffer(line.length));

@@ -5,6 +5,6 @@ export const SQLITE_VERSION_MIN = "3.51.3";
 export function isSqliteNewEnough(version: string): boolean {
   const found = version.split(".").map(Number);
   const least = SQLITE_VERSION_MIN.split(".").map(Number);
-  const at = least.findIndex((part, i) => (found[i] ?? 0) !== part);
-  return at < 0 || found[at] > least[at];
+  const firstDifference = least.findIndex((part, at) => (found[at] ?? 0) !== part);
+  return firstDifference === -1 || found[firstDifference] > least[firstDifference];
 }
