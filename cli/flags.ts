@@ -134,10 +134,11 @@ export function parseCommandLine<const T extends FlagTable>(
     });
     for (const [name, flag] of Object.entries(table)) {
       const key = namesOf(name, flag).find((each) => file[each] !== undefined);
-      const isOverridden = overridesFile.has(name);
       if (key === undefined) continue;
-      if (isOverridden && flag.isCumulative) settings[name] = `${file[key]}\n${settings[name]}`;
-      if (isOverridden) continue;
+      if (overridesFile.has(name)) {
+        if (flag.isCumulative) settings[name] = `${file[key]}\n${settings[name]}`;
+        continue;
+      }
       settings[name] = flag.isFile ? locate(String(file[key]), String(settings.config)) : file[key];
       if (differenceByKey.has(key)) differences.push(differenceByKey.get(key)!);
     }

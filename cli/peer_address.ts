@@ -18,13 +18,12 @@ export function parseAddress(text: string, isPortOptional = false): PeerAddress 
   if (isPortOptional && isIP(text) === 6) return { host: text, port: 0 };
   const match = /^(?:\[([^\]]+)\]|([^:[\]\s/]+))(?::(\d{1,5}))?$/.exec(text);
   if (match === null) return undefined;
-  const host = match[1] ?? match[2];
-  if (match[1] !== undefined && isIP(host) !== 6) return undefined;
-  const port = Number(match[3] ?? 0);
-  if (port > PORT_MAX || (port === 0 && (match[3] !== undefined || !isPortOptional))) {
-    return undefined;
-  }
-  return { host, port };
+  const [, bracketedHost, plainHost, portText] = match;
+  if (bracketedHost !== undefined && isIP(bracketedHost) !== 6) return undefined;
+  const host = bracketedHost ?? plainHost;
+  if (portText === undefined) return isPortOptional ? { host, port: 0 } : undefined;
+  const port = Number(portText);
+  return port >= 1 && port <= PORT_MAX ? { host, port } : undefined;
 }
 
 /** Removes the brackets that an IPv6 address may have, to listen on it or to connect to it. */

@@ -4,6 +4,7 @@ import { envFileWarnings } from "./env_files.ts";
 import { nearest } from "./nearest.ts";
 import { isConfigPath } from "./serve/config_path.ts";
 import { HelpRequest, UsageError } from "./usage_error.ts";
+import type { admin } from "./admin/admin.ts";
 
 /** A command `balsa NAME`. Its module is loaded when it runs, to keep the start fast. */
 interface Subcommand {
@@ -27,6 +28,11 @@ const REPLACED_PROGRAMS: Readonly<Record<string, Subcommand>> = {
   "redis-cli": REDIS_CLI,
   "valkey-cli": REDIS_CLI,
 };
+
+/** A command that `admin.ts` sends to a running node. */
+function adminCommand(name: Parameters<typeof admin>[0], summary: string): Subcommand {
+  return { summary, run: async (args) => (await import("./admin/admin.ts")).admin(name, args) };
+}
 
 const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   serve: {
@@ -89,22 +95,10 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "check that the node on this machine answers, without a password",
     run: async (args) => (await import("./healthcheck.ts")).healthcheck(args),
   },
-  add: {
-    summary: "add a node to the cluster",
-    run: async (args) => (await import("./admin/admin.ts")).admin("add", args),
-  },
-  remove: {
-    summary: "remove a node from the cluster",
-    run: async (args) => (await import("./admin/admin.ts")).admin("remove", args),
-  },
-  transfer: {
-    summary: "transfer leadership to another node",
-    run: async (args) => (await import("./admin/admin.ts")).admin("transfer", args),
-  },
-  snapshot: {
-    summary: "take a snapshot and compact the log",
-    run: async (args) => (await import("./admin/admin.ts")).admin("snapshot", args),
-  },
+  add: adminCommand("add", "add a node to the cluster"),
+  remove: adminCommand("remove", "remove a node from the cluster"),
+  transfer: adminCommand("transfer", "transfer leadership to another node"),
+  snapshot: adminCommand("snapshot", "take a snapshot and compact the log"),
   verify: {
     summary: "find damaged data, in a cluster or in a stopped node",
     run: async (args) => (await import("./verify.ts")).verify(args),
@@ -113,14 +107,8 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "copy the intact data of a damaged directory into a new one",
     run: async (args) => (await import("./salvage.ts")).salvage(args),
   },
-  clear: {
-    summary: "clear the health problems that report lost writes",
-    run: async (args) => (await import("./admin/admin.ts")).admin("clear", args),
-  },
-  resume: {
-    summary: "let a cluster that has stopped as a second cluster serve again",
-    run: async (args) => (await import("./admin/admin.ts")).admin("resume", args),
-  },
+  clear: adminCommand("clear", "clear the health problems that report lost writes"),
+  resume: adminCommand("resume", "let a cluster that has stopped as a second cluster serve again"),
   certs: {
     summary: "create a TLS certificate authority and node certificates",
     run: async (args) => (await import("./certs/certs.ts")).certs(args),

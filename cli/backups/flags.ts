@@ -66,13 +66,18 @@ const ALLOW_STALE_FLAG = {
   help: "accept a shard whose backup ends before --at",
 } as const;
 
-/** The flags of `balsa backup-check`. */
-export const CHECK_FLAGS = {
+/** The flags that select what is read from a backup location. */
+const RESTORE_POINT_FLAGS = {
   at: AT_FLAG,
   "allow-stale": ALLOW_STALE_FLAG,
   cluster: CLUSTER_FLAG,
   shard: SHARD_FLAG,
   chain: CHAIN_FLAG,
+} as const satisfies FlagTable;
+
+/** The flags of `balsa backup-check`. */
+export const CHECK_FLAGS = {
+  ...RESTORE_POINT_FLAGS,
   ...LOCATION_FLAGS,
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
 } as const satisfies FlagTable;
@@ -80,11 +85,7 @@ export const CHECK_FLAGS = {
 /** The flags of `balsa restore`. */
 export const RESTORE_FLAGS = {
   data: { ...SERVE_FLAGS.data, help: "new data directory" },
-  at: AT_FLAG,
-  "allow-stale": ALLOW_STALE_FLAG,
-  cluster: CLUSTER_FLAG,
-  shard: SHARD_FLAG,
-  chain: CHAIN_FLAG,
+  ...RESTORE_POINT_FLAGS,
   ...LOCATION_FLAGS,
   ...SERVER_FLAGS,
   "cert-key": { ...SERVER_FLAGS.key, help: "key of --cert (PEM)" },

@@ -30,22 +30,28 @@ export async function restoreIndexes(
       ? selectReply
       : await retryIfBusy(client, [["FT.INFO", definition.name]]);
     if (!(infoReply instanceof ErrorReply)) continue;
-    let refusal = infoReply.text.startsWith("Unknown index") ? undefined : infoReply;
+    const isMissing = infoReply.text.startsWith("Unknown index");
     if (!creates) {
-      if (!refusal) report.lines.push(`${label} is missing: --key '*' restores it too`);
+      if (isMissing) report.lines.push(`${label} is missing: --key '*' restores it too`);
       continue;
     }
-    if (refusal === undefined) {
-      for (const args of commandsOf(definition)) {
-        const reply = await retryIfBusy(client, [args]);
-        if (reply instanceof ErrorReply) refusal = reply;
-        if (refusal !== undefined) break;
-      }
-    }
+    const refusal = isMissing ? await createIndex(client, definition) : infoReply;
     report.isRefused ||= refusal !== undefined;
     report.lines.push(
       refusal ? `${label} not fully restored: ${refusal.text}` : `${label} restored`,
     );
   }
   return report;
+}
+
+/** Sends the commands that define an index. Stops at the first error, and returns it. */
+async function createIndex(
+  client: Client,
+  definition: Definition,
+): Promise<ErrorReply | undefined> {
+  for (const args of commandsOf(definition)) {
+    const reply = await retryIfBusy(client, [args]);
+    if (reply instanceof ErrorReply) return reply;
+  }
+  return undefined;
 }

@@ -78,7 +78,7 @@ export async function restoreSource(
     const { listParts } = await import("../../src/node/backups/shards_file.ts");
     const { restoreFile } = await import("../../src/node/restores/restore_file.ts");
     const options = { ...common, ...source, progress: onCopied };
-    const parts = shard === undefined && await listParts(source);
+    const parts = shard === undefined ? await listParts(source) : undefined;
     if (parts) return await restoreEachShard(shardsInFile(parts, options), common);
     const { info: { index, timeMs, cluster: from }, ...restored } = await restoreFile(options);
     return warnIfSingleShard({ ...restored, index, timeMs, from });
@@ -92,7 +92,7 @@ export async function restoreSource(
     onCopied,
     onReplayed: (index, last) => progress.update(index / last, `index ${index}`),
   };
-  const shards = shard === undefined && await shardsInLocation(options);
+  const shards = shard === undefined ? await shardsInLocation(options) : undefined;
   if (shards) return await restoreEachShard(shards, common);
   return warnIfSingleShard(await restoreMoment(options));
 }

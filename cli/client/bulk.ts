@@ -97,8 +97,7 @@ export async function bigKeys(session: CliSession, options: BigKeysOptions): Pro
       const size = sizes[i];
       // The key was deleted or replaced meanwhile.
       if (types[i] === "none" || typeof size !== "number") continue;
-      const summary = summaries.get(types[i]) ?? { keys: 0, total: 0 };
-      summaries.set(types[i], summary);
+      const summary = summaries.getOrInsert(types[i], { keys: 0, total: 0 });
       summary.keys++;
       summary.total += size;
       if (size > (summary.biggest?.size ?? -1)) summary.biggest = { key, size };

@@ -1,11 +1,12 @@
 import { type FlagTable, switchFlag } from "../flags.ts";
 import { TLS_FLAGS } from "./tls_flags.ts";
 import * as kinds from "../value_kinds.ts";
+import { PORT_MAX } from "../peer_address.ts";
 
 /** The flags of `balsa cli`. The short flags are those of redis-cli. */
 export const CLI_FLAGS = {
   host: { kind: kinds.name("ADDRESS"), short: "h", default: "127.0.0.1", help: "server address" },
-  port: { kind: kinds.integer("PORT", 1, 65_535), short: "p", default: 6379, help: "RESP port" },
+  port: { kind: kinds.integer("PORT", 1, PORT_MAX), short: "p", default: 6379, help: "RESP port" },
   socket: {
     kind: kinds.name("PATH"),
     short: "s",

@@ -25,11 +25,12 @@ export function rawArguments(args: readonly string[]): Bytes[] {
 export function rawValue(flag: string, value: string): Bytes {
   if (!value.includes(REPLACEMENT)) return utf8Encode(value);
   const args = commandLine();
-  const start = `--${flag}=`;
+  const prefix = `--${flag}=`;
   for (const [at, arg] of args.entries()) {
-    const raw = arg.startsWith(start) ? arg.slice(start.length) : args[at + 1] ?? "";
-    const isFlag = arg.startsWith(start) || arg === `--${flag}`;
-    if (isFlag && utf8Decode(raw) === value) return raw;
+    const isJoined = arg.startsWith(prefix);
+    if (!isJoined && arg !== `--${flag}`) continue;
+    const raw = isJoined ? arg.slice(prefix.length) : args[at + 1] ?? "";
+    if (utf8Decode(raw) === value) return raw;
   }
   throw new UsageError(
     `--${flag}: it is not UTF-8, and this system does not provide its raw bytes`,

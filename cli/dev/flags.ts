@@ -1,5 +1,6 @@
 import { type FlagTable, switchFlag } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
+import { PORT_MAX } from "../peer_address.ts";
 
 const DEV_NODES_MAX = 9;
 const DEV_SHARDS_MAX = 16;
@@ -25,22 +26,22 @@ export const DEV_FLAGS = {
     notInEnvironment: true,
   },
   port: {
-    kind: kinds.integer("PORT", 1, 65_535 - DEV_NODES_MAX),
+    kind: kinds.integer("PORT", 1, PORT_MAX - DEV_NODES_MAX),
     default: 6379,
     help: "RESP port of the first node; the others use the next ports",
   },
   "http-port": {
-    kind: kinds.integer("PORT", 0, 65_535 - DEV_NODES_MAX),
+    kind: kinds.integer("PORT", 0, PORT_MAX - DEV_NODES_MAX),
     default: 8080,
     help: "HTTP port of the first node; 0 = off",
   },
   "proxy-port": {
-    kind: kinds.integer("PORT", 1, 65_535),
+    kind: kinds.integer("PORT", 1, PORT_MAX),
     help: "also run balsa proxy, on this RESP port",
     notInEnvironment: true,
   },
   "proxy-http-port": {
-    kind: kinds.integer("PORT", 1, 65_535),
+    kind: kinds.integer("PORT", 1, PORT_MAX),
     help: "HTTP port of that proxy",
     notInEnvironment: true,
   },

@@ -22,8 +22,9 @@ import {
   readPlannedNode,
 } from "./plan.ts";
 import * as texts from "./texts.ts";
+import { PORT_MAX } from "../peer_address.ts";
 
-const PORT = kinds.integer("PORT", 1, 65_535);
+const PORT = kinds.integer("PORT", 1, PORT_MAX);
 
 const INIT_FLAGS = {
   nodes: {
@@ -156,13 +157,13 @@ async function addNodes(
 }
 
 function addProxy(cluster: ClusterFolder, text: string, ports: Partial<Ports>): void {
-  if ((ports.https ?? ports.peer) !== undefined) {
+  if (ports.https !== undefined || ports.peer !== undefined) {
     throw new UsageError("--https-port and --peer-port: only for nodes");
   }
   const nodes = cluster.nodes.map(readPlannedNode);
   const { name, host, port: given = ports.resp } = machineOf(text, "--add-proxy");
   const isFree = (port: number) =>
-    port > 0 && port <= 65_535 && !nodes.flatMap(addressesOf).includes(hostPort(host, port));
+    port > 0 && port <= PORT_MAX && !nodes.flatMap(addressesOf).includes(hostPort(host, port));
   const candidates = given === undefined ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE] : [given];
   const resp = candidates.find(isFree);
   const http = resp && PROXY_HTTP_OFFSETS.map((offset) => resp + offset).find(isFree);

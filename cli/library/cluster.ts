@@ -31,11 +31,14 @@ export const startCluster: StartCluster = async (options = {}) => {
   const token = flagTexts.token ?? randomToken();
   const block = await reserveBlock(CLUSTER_PORTS);
   // Two ports for the proxy, then three for each node: RESP, HTTP and peers.
-  const [proxyPort, proxyHttpPort, ...ports] = block.ports.slice(0, 2 + count * 3);
+  const [proxyPort, proxyHttpPort, ...rest] = block.ports;
+  const nodePorts = Array.from({ length: count }, (_, i) => {
+    const [port, httpPort, peerPort] = rest.slice(i * 3);
+    return { port, httpPort, peerPort };
+  });
+  const peerAddresses = nodePorts.map(({ peerPort }) => `127.0.0.1:${peerPort}`);
   const secret = randomToken();
-  const processes = Array.from({ length: count }, (_, i) => {
-    const [port, httpPort, peerPort] = ports.slice(i * 3);
-    const peerAddresses = ports.filter((_, at) => at % 3 === 2).map((each) => `127.0.0.1:${each}`);
+  const processes = nodePorts.map(({ port, httpPort, peerPort }, i) => {
     const invocation = invocationOf({
       "cluster-secret": secret,
       ...flagTexts,
@@ -48,9 +51,9 @@ export const startCluster: StartCluster = async (options = {}) => {
     });
     return new ClusterProcess(invocation, log);
   });
-  const addressAt = ([port, httpPort]: readonly number[]) =>
+  const addressAt = (port: number, httpPort: number) =>
     addressOf({ host: "127.0.0.1", port, httpPort, password: flagTexts.password }, token);
-  const nodes = processes.map((_, i) => addressAt(ports.slice(i * 3)));
+  const nodes = nodePorts.map(({ port, httpPort }) => addressAt(port, httpPort));
   const args = [
     `--nodes=${nodes.map(({ host, port }) => `${host}:${port}`)}`,
     `--port=${proxyPort}`,
@@ -68,13 +71,14 @@ export const startCluster: StartCluster = async (options = {}) => {
   };
   const cluster: BalsaCluster = {
     nodes,
-    ...proxy && { proxy: addressAt([proxyPort, proxyHttpPort]) },
+    ...proxy && { proxy: addressAt(proxyPort, proxyHttpPort) },
     token,
     leader: () => leaderOf(nodes, processes),
     kill: async (node) => await processAt(processes, node).kill(),
     restart: async (node) => {
       const child = processAt(processes, node);
       if (isClosed) throw new Error("The cluster is closed");
+      // Without a majority the node never becomes ready, so it is then enough that it listens.
       const ready = child.start().then(() => true);
       while (!await Promise.race([ready, waitWithoutTimers(POLL_MS)])) {
         const canBecomeReady = child.isRunning && hasMajority();

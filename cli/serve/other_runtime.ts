@@ -12,13 +12,14 @@ import { passHangup, STOP_AT_STDIN_END } from "./stop_signals.ts";
  */
 interface Runtime {
   readonly program: string;
-  /** The arguments to run a line of JavaScript, and those before a script file. */
-  readonly evaluate: readonly string[];
-  readonly run: readonly string[];
+  /** The arguments before a line of JavaScript. */
+  readonly evalArgs: readonly string[];
+  /** The arguments before a script file. */
+  readonly runArgs: readonly string[];
 }
 
-const DENO = { evaluate: ["eval"], run: ["run", "--allow-all", "--quiet"] };
-const NODE = { evaluate: ["--input-type=module", "--eval"], run: [] };
+const DENO = { evalArgs: ["eval"], runArgs: ["run", "--allow-all", "--quiet"] };
+const NODE = { evalArgs: ["--input-type=module", "--eval"], runArgs: [] };
 /** Prints the version of SQLite, and whether the runtime accepts TypeScript. */
 const PROBE = "import { DatabaseSync } from 'node:sqlite'; import process from 'node:process';" +
   "const { v } = new DatabaseSync(':memory:').prepare('SELECT sqlite_version() AS v').get();" +
@@ -32,14 +33,14 @@ export function findOtherRuntime(
   script: string,
   runtimes: readonly Runtime[] = candidateRuntimes(script),
 ): readonly string[] | undefined {
-  for (const { program, evaluate, run } of runtimes) {
-    const { stdout } = spawnSync(program, [...evaluate, PROBE], {
+  for (const { program, evalArgs, runArgs } of runtimes) {
+    const { stdout } = spawnSync(program, [...evalArgs, PROBE], {
       encoding: "utf8",
       timeout: PROBE_MS_MAX,
     });
     const [version, readsTypes] = (stdout ?? "").trim().split(" ");
     const canRunScript = readsTypes === "true" || !script.endsWith(".ts");
-    if (isSqliteNewEnough(version) && canRunScript) return [program, ...run, script];
+    if (isSqliteNewEnough(version) && canRunScript) return [program, ...runArgs, script];
   }
   return undefined;
 }

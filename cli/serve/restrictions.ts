@@ -50,9 +50,8 @@ export function whyNoSourceTls(settings: AnySettings): string | undefined {
  */
 export function tlsPolicy(parameters: Readonly<Record<string, Bytes>>): TlsPolicy {
   const protocols = parameters["tls-protocols"] ?? "";
-  const namedVersions = VERSIONS.filter((each) =>
-    protocols.toLowerCase().split(/[\s,"']+/).includes(each.toLowerCase())
-  );
+  const protocolNames = protocols.toLowerCase().split(/[\s,"']+/);
+  const namedVersions = VERSIONS.filter((each) => protocolNames.includes(each.toLowerCase()));
   if (protocols !== "" && namedVersions.length === 0) {
     throw notEnforceable("tls-protocols", "name TLSv1.2, TLSv1.3 or both");
   }

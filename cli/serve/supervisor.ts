@@ -71,8 +71,8 @@ export class Supervisor {
     try {
       // Data are converted or repaired before the node listens.
       const { dataDirectory } = config;
-      this.#server =
-        await (hasNodeData(dataDirectory) ? whileLoading(dataDirectory, start) : start());
+      const starting = hasNodeData(dataDirectory) ? whileLoading(dataDirectory, start) : start();
+      this.#server = await starting;
     } catch (error) {
       if (error !== signal.reason) throw error;
     }

@@ -48,7 +48,8 @@ export async function listShards(client: Pipeline): Promise<ListedShard[]> {
       isOnline: node.get("health") === "online",
     }));
     // The bounds are pairs in a flat list: first slot, last slot.
-    const slots = bounds.flatMap((first, i): SlotRange[] => i % 2 ? [] : [[first, bounds[i + 1]]]);
+    const slots: SlotRange[] = [];
+    for (let at = 0; at < bounds.length; at += 2) slots.push([bounds[at], bounds[at + 1]]);
     return { name: shortShardId(nodes[0].id), slots, nodes };
   });
 }

@@ -49,10 +49,10 @@ test("an explicitly chosen driver is not replaced, and the error names a remedy"
 });
 
 test("findOtherRuntime passes over programs that are missing, fail or are too old", () => {
-  const tell = (line: string) => ({ program: "echo", evaluate: [line], run: ["run"] });
+  const tell = (line: string) => ({ program: "echo", evalArgs: [line], runArgs: ["run"] });
   const cases = [
-    { program: "/no/such/program", evaluate: [], run: [] },
-    { program: "false", evaluate: [], run: [] },
+    { program: "/no/such/program", evalArgs: [], runArgs: [] },
+    { program: "false", evalArgs: [], runArgs: [] },
     // `echo` also prints the probe, after these words.
     tell("3.43.2 true"),
     tell("3.54.1 false"),
