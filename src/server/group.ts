@@ -186,7 +186,12 @@ export class RaftGroup {
     const digests = this.#digests = new DigestHistory(raft, link);
     digests.recordOwn(ops.applied);
     const schedule = () => scheduler.schedule();
-    this.#batches = new ApplyBatches({ clock, schedule, isAwaited: () => this.#isEntryAwaited });
+    this.#batches = new ApplyBatches({
+      clock,
+      schedule,
+      isAwaited: () => this.#isEntryAwaited,
+      hasBacklog: () => this.ops.applied.index < this.raft.durableIndex,
+    });
     const prng = new Prng(options.seed);
 
     // Each part is built from the parts before it.

@@ -9,7 +9,7 @@ beforeAll(async () => {
 afterAll(() => cluster.close());
 
 /** Writes at this interval. Returns the longest that a follower left an entry unapplied. */
-async function delayMs(intervalMs: number): Promise<number> {
+async function delayMs(cluster: DistantCluster, intervalMs: number): Promise<number> {
   const [writer, { raft }] = [cluster.connect("leader"), cluster.groupOf("follower")];
   const before = raft.status().applied;
   let [longestMs, sinceMs] = [0, 0];
@@ -26,15 +26,27 @@ async function delayMs(intervalMs: number): Promise<number> {
 }
 
 test("a follower applies in batches only while entries are frequent and it has no client", async () => {
-  expect(await delayMs(1)).toBeGreaterThan(10);
-  expect(await delayMs(30)).toBeLessThan(3);
+  expect(await delayMs(cluster, 1)).toBeGreaterThan(10);
+  expect(await delayMs(cluster, 30)).toBeLessThan(3);
   const client = cluster.connect("follower");
-  expect(await delayMs(1)).toBeLessThan(3);
+  expect(await delayMs(cluster, 1)).toBeLessThan(3);
   // As a client of HTTP, which may return.
   client.write("GET n\r\nQUIT\r\n");
   await cluster.pause(3 * TRIP_MS);
   client.destroy();
-  expect(await delayMs(1)).toBeLessThan(3);
+  expect(await delayMs(cluster, 1)).toBeLessThan(3);
   await cluster.pause(10_000);
-  expect(await delayMs(1)).toBeGreaterThan(10);
+  expect(await delayMs(cluster, 1)).toBeGreaterThan(10);
+});
+
+test("a follower does not pause between the parts of a backlog", async () => {
+  const narrow = new DistantCluster(1);
+  try {
+    // Raft then hands out committed entries one at a time.
+    await narrow.start(undefined, { raft: { appendBytesMax: 1, inflightMax: 64 } });
+    await narrow.pause(10_000);
+    expect(await delayMs(narrow, 1)).toBeLessThan(30);
+  } finally {
+    narrow.close();
+  }
 });

@@ -63,6 +63,8 @@ interface ApplyBatchesOptions {
   readonly clock: Pick<Clock, "monotonicMs" | "after">;
   /** Whether anything on this node may depend on the next entry. */
   readonly isAwaited: () => boolean;
+  /** Whether further entries could be applied now. A pause would then only add to the backlog. */
+  readonly hasBacklog: () => boolean;
   /** Requests another turn (iteration) of the event loop. */
   readonly schedule: () => void;
 }
@@ -84,8 +86,8 @@ export class ApplyBatches {
 
   /** Call after applying `count` entries of `bytes` in total. May start a pause. */
   onApplied(count: number, bytes: number): void {
-    const { clock, isAwaited, schedule } = this.#options;
-    if (this.isPaused || isAwaited()) return;
+    const { clock, isAwaited, hasBacklog, schedule } = this.#options;
+    if (this.isPaused || isAwaited() || hasBacklog()) return;
     const nowMs = clock.monotonicMs();
     this.isPaused = nowMs - this.#appliedMs < count * INTERVAL_MS_MAX && bytes < BYTES_MAX;
     this.#appliedMs = nowMs;
