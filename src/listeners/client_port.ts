@@ -1,6 +1,7 @@
 // Opens the ports and Unix sockets for clients, with or without TLS, and enforces the connection
 // limits. The RESP listener, the HTTP listener and the proxy all use it.
 
+import { Buffer } from "node:buffer";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
@@ -10,6 +11,7 @@ import { closeAfter, listenTcp } from "../sockets/tcp.ts";
 import { TlsServer } from "../sockets/tls.ts";
 import type { ListenOptions, SocketListener, StreamSocket, TlsMaterial } from "../sockets/types.ts";
 import { CONNECTION_BYTES, type ConnectionLimits } from "./connection_limit.ts";
+import { asksForEvents } from "./http/protocol/event_request.ts";
 import { allIpv6Addresses } from "../runtime/addresses.ts";
 
 /** The idle time before the first TCP keepalive probe. */
@@ -24,6 +26,8 @@ export interface Admission {
   accept(socket: StreamSocket): void;
   /** Called for each connection over the limit. Returns the error bytes to send to it. */
   refusal(): string;
+  /** Whether clients may ask for event streams of HTTP. Such a client is closed without an error. */
+  readonly servesEvents?: boolean;
   /** Closes an idle connection in favour of a new one. Returns false if there is none. */
   evict?(): boolean;
 }
@@ -102,7 +106,7 @@ async function openAddress(
     return await listenTcp(options, (socket) => {
       const verdict = admit(admission, socket, CONNECTION_BYTES.plain);
       if (verdict === "served") return admission.accept(socket);
-      refuse(socket, admission.refusal());
+      refuseOverLimit(socket, admission, admission.refusal());
       if (verdict === "dropped") socket.destroy();
     });
   } catch (error) {
@@ -128,6 +132,23 @@ function admit(
   refused.add(socket);
   closeAfter(socket, REFUSED_TIMEOUT_MS);
   return "refused";
+}
+
+/** Like `refuse`, but spares an EventSource the error status, after which it would not try again. */
+function refuseOverLimit(socket: StreamSocket, { servesEvents }: Admission, error: string): void {
+  if (!servesEvents) return refuse(socket, error);
+  let request: Buffer | undefined = Buffer.alloc(0);
+  closeAfter(socket, REFUSED_TIMEOUT_MS);
+  socket.on("error", () => {});
+  socket.on("data", (chunk: Buffer) => {
+    if (request === undefined) return;
+    request = Buffer.concat([request, chunk]);
+    const wantsEvents = asksForEvents(request);
+    if (wantsEvents === undefined) return;
+    request = undefined;
+    if (!wantsEvents) socket.write(error, "latin1");
+    socket.end();
+  });
 }
 
 /** Sends an error, and closes the connection soon even if the client does not. */
@@ -162,7 +183,7 @@ async function listenTls(
       return (secure) => {
         timer.cancel();
         if (error === undefined) admission.accept(secure);
-        else refuse(secure, error);
+        else refuseOverLimit(secure, admission, error);
       };
     },
   });

@@ -111,15 +111,6 @@ export function refuseHttp(input: Buffer, { sentBytes, reasons }: RefusalContext
   return { text, count: 1, bytes: input.length, next: "close" };
 }
 
-/**
- * Whether `input` begins with a request for an event stream. Such a request must get no error
- * status, after which an EventSource would never reconnect.
- */
-export function asksForEvents(input: Buffer): boolean {
-  const head = input.toString("latin1", 0, Math.max(0, input.indexOf("\r\n\r\n")));
-  return /^\w+ \/(changes|p?subscribe)\b.*\r\naccept:[^\r]*text\/event-stream/is.test(head);
-}
-
 /** Encodes an error for a client of this protocol. */
 export function errorResponse(protocol: Hello["protocol"], error: Bytes): Bytes {
   if (protocol === "resp") return `-${error}\r\n`;

@@ -41,7 +41,8 @@ import { type Node, PATIENCE_MS_MAX, RANK } from "./node.ts";
 import type { Nodes } from "./nodes.ts";
 import type { ProxyOutside } from "./outside.ts";
 import type { ProxyCounts } from "./pages.ts";
-import { asksForEvents, errorResponse, refuseHttp, refuseResp, timeoutMsOf } from "./refusals.ts";
+import { asksForEvents, SEARCHED_BYTES_MAX } from "../listeners/http/protocol/event_request.ts";
+import { errorResponse, refuseHttp, refuseResp, timeoutMsOf } from "./refusals.ts";
 
 /** Reading from a client pauses while this much of its input waits to be sent. */
 const UNSENT_BYTES_MAX = 256 * 1024;
@@ -89,8 +90,6 @@ const STALE_READS_MS = 2000;
  * about as long.
  */
 const UNTRACKED_MS = 2000;
-/** How much of an HTTP request is searched for its headers. */
-const HEAD_BYTES_MAX = 16 * 1024;
 /** A client with a fixed timeout gets its error this much earlier, to allow for the network. */
 const BEFORE_TIMEOUT_MS = 500;
 const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
@@ -230,8 +229,9 @@ export class Relay implements LinkEvents, MemoryHolder {
   /** Whether the client reads an event stream, or has asked for one. */
   get #wantsEvents(): boolean {
     if (this.#clientInfo.protocol !== "http") return false;
-    const headEnd = Math.min(this.#input.end, this.#answered + HEAD_BYTES_MAX);
-    return this.#isSubscribed || asksForEvents(this.#input.slice(this.#answered, headEnd));
+    if (this.#isSubscribed) return true;
+    const headEnd = Math.min(this.#input.end, this.#answered + SEARCHED_BYTES_MAX);
+    return asksForEvents(this.#input.slice(this.#answered, headEnd)) === true;
   }
 
   /**

@@ -140,6 +140,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
         );
       },
       refusal: () => errorResponse(protocol, MAXCLIENTS_REACHED),
+      servesEvents: protocol === "http",
     });
     return register(opened);
   };

@@ -99,6 +99,7 @@ export class HttpServer {
       limits: connections,
       accept: (socket) => server.accept(socket),
       refusal: () => TOO_MANY,
+      servesEvents: true,
       evict: () => server.#evict(),
     });
     return server;

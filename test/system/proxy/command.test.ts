@@ -106,6 +106,15 @@ test("a proxy limits its clients and buffers", async () => {
   expect(await small.command("EXISTS", "k")).toBe(0);
 });
 
+test("a full proxy gives an EventSource no status, so that it tries again", async () => {
+  const proxy = await startProxy([(await startBalsa()).port], ["--maxclients=1"]);
+  const get = (accept: string) =>
+    fetch(`http://127.0.0.1:${proxy.httpPort}/changes`, { headers: { accept } })
+      .then(({ status }) => status, () => "closed");
+  await until(async () => await replyAt(proxy.port, "PING") === "PONG", "the only client");
+  expect([await get("*/*"), await get("text/event-stream")]).toEqual([503, "closed"]);
+});
+
 test("startCluster offers one, which looks like a single primary", async () => {
   await using cluster = await startCluster({ proxy: true });
   const client = await RespClient.open(cluster.proxy!.port);
