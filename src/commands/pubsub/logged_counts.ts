@@ -5,7 +5,7 @@
  */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { err, type Reply, Status } from "../../resp/reply.ts";
+import { err, type ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { globMatches } from "../glob.ts";
 import { unknownSubcommandOrArity } from "../help.ts";
@@ -30,8 +30,6 @@ export interface LoggedReceivers {
   readonly named: readonly (readonly [name: Bytes, publish: number, spublish: number])[];
   /** All patterns, if they and all channels are logged. The result for any channel follows. */
   readonly patterns?: LoggedCounts["channel"];
-  /** Whether the script may use the result for a channel that is not named. */
-  readonly mayUseOthers: boolean;
 }
 
 /** The idle times of a script's declared keys at its client's node. */
@@ -47,31 +45,22 @@ const NOT_LOGGED = err(
 const NOT_LISTED = err(
   "Too many channels to list in a script that may write: use EVAL_RO or the flag no-writes",
 );
-const NOT_COUNTED = err(
+export const NOT_COUNTED: ErrorReply = err(
   "The subscribers of this channel were not counted for the script: pass it as an argument, or try again",
 );
 
-/** The result of a PUBLISH that the script was found to ignore. It is not a number. */
-const NOT_NEEDED = new Status("the subscribers were not counted");
-
-/**
- * The result of PUBLISH or SPUBLISH in a script. After an error, the message must not be sent.
- * `asked` is called with a channel whose count may be needed again.
- */
+/** The result of PUBLISH or SPUBLISH in a script; undefined if it was not logged. */
 export function receiversFromCounts(
   counts: LoggedCounts | undefined,
   space: CountedSpace,
   channel: Bytes,
-  { work, asked }: { work: WorkMeter; asked: (name: Bytes) => void },
-): Reply {
-  if (counts?.receivers === undefined) return NOT_NEEDED;
-  const { named, patterns, mayUseOthers } = counts.receivers;
+  work: WorkMeter,
+): number | undefined {
+  if (counts?.receivers === undefined) return undefined;
+  const { named, patterns } = counts.receivers;
   work.spend(named.length + counts[space].length);
   if (patterns === undefined) {
-    if (mayUseOthers) asked(channel);
-    const found = named.find(([name]) => name === channel);
-    if (found !== undefined) return found[space === "channel" ? 1 : 2];
-    return mayUseOthers ? NOT_COUNTED : NOT_NEEDED;
+    return named.find(([name]) => name === channel)?.[space === "channel" ? 1 : 2];
   }
   let receivers = counts[space].find(([name]) => name === channel)?.[1] ?? 0;
   for (const [pattern, count] of space === "channel" ? patterns : []) {

@@ -20,7 +20,9 @@ import {
   type RunnableCommand,
 } from "../command.ts";
 import { OUT_OF_MEMORY } from "../memory_limit.ts";
-import { receiversFromCounts } from "../pubsub/logged_counts.ts";
+import type { LuaSource } from "../../scripting/lua_engine.ts";
+import { isPublishName, usedResultsOf } from "./used_results.ts";
+import { NOT_COUNTED, receiversFromCounts } from "../pubsub/logged_counts.ts";
 import { protocolSample } from "../server/debug.ts";
 import { timeReply } from "../server/time.ts";
 import { parseWait, parseWaitAof } from "../server/wait.ts";
@@ -107,8 +109,8 @@ const MESSAGE_UNITS = 10;
 
 /** The script whose calls are run. */
 export interface CallingScript {
-  /** The text of the script, or of the function's library. */
-  readonly code: Bytes;
+  /** The script, or the function's library. */
+  readonly source: LuaSource;
   readonly isReadOnly: boolean;
   readonly slots: ScriptSlots | undefined;
 }
@@ -150,15 +152,15 @@ export class ScriptCalls implements ScriptHost {
   observedErrors: Set<Bytes> | undefined;
   /** Whether OBJECT IDLETIME has returned the placeholder of version 13. */
   hasLegacyIdleTime = false;
-  readonly #code: Bytes;
+  readonly #source: LuaSource;
 
   constructor(
     context: DataContext,
     surroundings: ScriptSurroundings,
     commands: CommandTable,
-    { code, isReadOnly, slots }: CallingScript,
+    { source, isReadOnly, slots }: CallingScript,
   ) {
-    this.#code = code;
+    this.#source = source;
     this.#slots = slots;
     this.#context = context;
     this.#surroundings = surroundings;
@@ -297,14 +299,9 @@ export class ScriptCalls implements ScriptHost {
 
   /** PUBLISH: returns the number of receivers that the client's node has logged with the script. */
   publish(space: "channel" | "shard", argv: readonly Bytes[]): Reply {
-    const { tenant, ops, callObserver, subscribers } = this.#context;
+    const { tenant, ops, callObserver } = this.#context;
     const { outlets } = this.#surroundings;
-    const reply = this.version < SINCE.noInventedNumbers
-      ? 0
-      : receiversFromCounts(subscribers, space, argv[1], {
-        work: ops.work,
-        asked: (name) => outlets.onSubscriberCountRequest?.(tenant.id, name),
-      });
+    const reply = this.version < SINCE.noInventedNumbers ? 0 : this.#receiversOf(space, argv[1]);
     if (reply instanceof ErrorReply) return reply;
     // The message is buffered until the script ends.
     this.#memory.keep(ITEM_BYTES + totalBytesOf(argv));
@@ -314,6 +311,18 @@ export class ScriptCalls implements ScriptHost {
     outlets.publish(tenant.id, space, argv[1], argv[2], isForAll);
     if (tenant.traits.reachesReplicas) this.#context.effects?.add(argv);
     return reply;
+  }
+
+  /** The logged result of PUBLISH. Without one, an error, unless the script ignores the result. */
+  #receiversOf(space: "channel" | "shard", channel: Bytes): Reply {
+    const { tenant, ops, subscribers } = this.#context;
+    const receivers = receiversFromCounts(subscribers, space, channel, ops.work);
+    if (receivers !== undefined) return receivers;
+    const { commands, hasUnknownCommand } = usedResultsOf(this.#source);
+    const isPublish = (name: Bytes) => isPublishName(this.#undoRename([name])[0]);
+    if (!hasUnknownCommand && !commands.some(isPublish)) return null;
+    this.#surroundings.outlets.onSubscriberCountRequest?.(tenant.id, channel);
+    return NOT_COUNTED;
   }
 
   /**
@@ -417,7 +426,7 @@ export class ScriptCalls implements ScriptHost {
     if (idleTime !== undefined) return idleTime;
     if (this.version >= SINCE.noInventedNumbers) return IDLE_TIME_UNKNOWN;
     this.hasLegacyIdleTime = true;
-    return legacyIdleTime(this.#code);
+    return legacyIdleTime(this.#source.text);
   }
 }
 

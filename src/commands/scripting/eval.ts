@@ -195,7 +195,7 @@ export function runLua(
   if (checksSlots && slots === "none") return NO_CLUSTER;
   const scriptSlots = checksSlots ? new ScriptSlots(slots === "one", keys[0]) : undefined;
   const calls = new ScriptCalls(context, surroundings, commands, {
-    code: source.text,
+    source,
     isReadOnly,
     slots: scriptSlots,
   });

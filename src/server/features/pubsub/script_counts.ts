@@ -12,7 +12,12 @@ import type { TenantId } from "../../../storage/databases.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
 import { withCounts, withoutWrappers } from "../../entries/run_as.ts";
 import type { Channels } from "./channels.ts";
-import { channelNames, isPublishName, type PublishCalls, publishCallsIn } from "./publish_calls.ts";
+import {
+  channelNames,
+  isPublishName,
+  type UsedResults,
+  usedResultsIn,
+} from "../../../commands/scripting/used_results.ts";
 import type { Session } from "../../clients/session.ts";
 
 /** The most bytes of channel names that are logged with a script, from each source of names. */
@@ -33,7 +38,7 @@ interface Calls {
   /** Whether the text has the word PUBLISH. */
   readonly publish: boolean;
   /** Set when it is first needed. */
-  publishCalls?: PublishCalls;
+  usedResults?: UsedResults;
 }
 
 function callsIn(text: Bytes): Calls {
@@ -90,23 +95,21 @@ export class ScriptCounts {
     const calls = this.#callsOf(tenant, argv);
     // A script may take the name of the command to call from ARGV[1], so check that too.
     const isPubSubInArgv = argv[keysEnd]?.length === 6 && argv[keysEnd].toLowerCase() === "pubsub";
-    const publishCalls = this.#usedPublishCalls(tenant, argv, calls);
+    const used = calls && this.#usedResultsIfPublishing(tenant, argv, calls);
     // An unknown script may be loaded by an earlier command of the pipeline.
     const { pubsub = true, idleTime = true } = calls ?? {};
-    if (!pubsub && !idleTime && !isPubSubInArgv && publishCalls === undefined) return undefined;
+    if (!pubsub && !idleTime && !isPubSubInArgv && used === undefined) return undefined;
     const [KEYS, ARGV] = [argv.slice(3, keysEnd), argv.slice(keysEnd)];
     const idleTimes = idleTime ? idleTimesOf(this.#ops, db, KEYS, keyUseElsewhere) : undefined;
-    const mayUseOthers = publishCalls?.hasComputedChannel || publishCalls?.hasComputedCommand;
-    const lists = pubsub || isPubSubInArgv || mayUseOthers
+    const hasUnknownChannel = calls === undefined || used?.hasUnknownChannel;
+    const lists = pubsub || isPubSubInArgv || hasUnknownChannel
       ? this.#count(tenant, argv.slice(3))
       : { ...NO_LISTS, patterns: this.#channels.of(tenant).nameCount("pattern") };
     let receivers: LoggedReceivers | undefined;
-    if (publishCalls !== undefined || calls === undefined) {
-      const names = publishCalls === undefined ? [] : channelNames(publishCalls, { KEYS, ARGV });
-      if (mayUseOthers || calls === undefined) {
-        pushAll(names, this.#likelyNames(tenant, argv.slice(3)));
-      }
-      receivers = { ...this.#countReceivers(tenant, names, lists), mayUseOthers: !!mayUseOthers };
+    if (used !== undefined || calls === undefined) {
+      const names = used === undefined ? [] : channelNames(used, { KEYS, ARGV });
+      pushAll(names, this.#likelyNames(tenant, hasUnknownChannel ? argv.slice(3) : []));
+      receivers = this.#countReceivers(tenant, names, lists);
     }
     const counts: LoggedCounts = { ...lists, idleTimes, receivers };
     return withCounts(JSON.stringify(counts), command, request);
@@ -163,19 +166,21 @@ export class ScriptCounts {
     return this.#scripting.table.find(tenant, script.toLowerCase());
   }
 
-  /** The script's calls of PUBLISH; undefined unless it may use the result of one. */
-  #usedPublishCalls(
+  /**
+   * The analysis of a script that is expected to use the result of PUBLISH; otherwise undefined. A
+   * wrong guess costs an error, and never a wrong result.
+   */
+  #usedResultsIfPublishing(
     tenant: TenantId,
     argv: readonly Bytes[],
-    calls: Calls | undefined,
-  ): PublishCalls | undefined {
+    calls: Calls,
+  ): UsedResults | undefined {
     // A script may take the name of the command from any argument, as those of Redisson do.
-    if (calls === undefined || !(calls.publish || argv.some(isPublishName))) return undefined;
-    const text = calls.publishCalls === undefined ? this.#textOf(tenant, argv) : undefined;
-    if (text !== undefined) calls.publishCalls = publishCallsIn(text);
-    const { channels = [], hasComputedChannel, hasComputedCommand } = calls.publishCalls ?? {};
-    const isUsed = channels.length > 0 || hasComputedChannel || hasComputedCommand;
-    return isUsed ? calls.publishCalls : undefined;
+    if (!calls.publish && !argv.some(isPublishName)) return undefined;
+    const text = calls.usedResults === undefined ? this.#textOf(tenant, argv) : undefined;
+    if (text !== undefined) calls.usedResults = usedResultsIn(text);
+    const used = calls.usedResults;
+    return used?.hasUnknownCommand || used?.commands.some(isPublishName) ? used : undefined;
   }
 
   /** The channels that a request names, and those that scripts have recently queried. */
@@ -188,7 +193,7 @@ export class ScriptCounts {
     tenant: TenantId,
     names: readonly Bytes[],
     lists: LoggedCounts,
-  ): Omit<LoggedReceivers, "mayUseOthers"> {
+  ): LoggedReceivers {
     const hub = this.#channels.of(tenant);
     const patterns = lists.isComplete ? firstNames(hub.eachName("pattern")) : undefined;
     if (patterns?.isAll) {
