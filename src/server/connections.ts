@@ -66,6 +66,7 @@ export interface ConnectionsOptions extends Omit<LoopOptions, "node" | "schedule
   /** The position of the entry that is being applied. */
   readonly position: () => number;
   readonly configuration: ChannelsOptions["configuration"];
+  readonly majorityContactMs: ChannelsOptions["majorityContactMs"];
   readonly whenReached: TransactionsOptions["whenReached"];
   readonly isAway: OwnPopsOptions["isAway"];
   readonly notices: OwnPopsOptions["notices"];

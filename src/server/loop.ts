@@ -68,6 +68,10 @@ export class Loop {
       hasLease: () => this.group.reads.hasLease(),
       position: () => this.group.seenPosition,
       configuration: () => this.group.raft.configuration,
+      majorityContactMs: () => {
+        const { contactMs, quorumHeardMs } = this.group.raft.status();
+        return Math.max(contactMs, quorumHeardMs);
+      },
       isAway: () => this.group.absence.isAway && this.group.mayBeDropped,
       notices,
       whenReached: (position) => this.group.whenReached(position),

@@ -85,7 +85,7 @@ interface Parts {
   readonly ownProxySessions: OwnProxySessions;
   readonly transactions: Pick<Transactions, "answerRepeatedExec">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
-  readonly kept: Pick<KeptMessages, "beforeFirstPublish">;
+  readonly kept: Pick<KeptMessages, "syncBeforePublish">;
 }
 
 /** The results of the earlier attempts: the last write, the kept replies and the held pops. */
@@ -137,8 +137,9 @@ export class ProxySessionAttempt implements AttemptView {
   #earlier: EarlierResults | "none" | "unknown" | "asked" = "none";
   /** Whether this node has applied the writes of the earlier attempts; "asked" while it waits. */
   #caughtUp: boolean | "asked";
-  /** Whether this node has the messages that the client has published; "asked" while it waits. */
-  #hasMessages: boolean | "asked" = false;
+  #hasTriedToPublish = false;
+  /** Whether a PUBLISH waits while this node fetches the messages of other nodes. */
+  #awaitsSync = false;
   #hasRepeatedLogin = false;
   /** Whether a stale read has started without a fence, although a later request may have run. */
   #readsUnfenced = false;
@@ -252,9 +253,7 @@ export class ProxySessionAttempt implements AttemptView {
     if (this.#earlier === "asked") return false;
     const command = server.commandOf(argv);
     if (command !== undefined) {
-      if (this.#hasMessages !== true && isPublish(command) && !this.#mayPublish(session)) {
-        return false;
-      }
+      if (isPublish(command) && !this.#mayPublish(session)) return false;
       const isTaken = this.#handleAfterMove(session, command, argv, number);
       if (isTaken !== undefined) return isTaken;
     }
@@ -506,21 +505,21 @@ export class ProxySessionAttempt implements AttemptView {
     server.answers.touch(session);
   }
 
-  /** Whether the first PUBLISH may run. If not, starts to fetch the client's earlier messages (N3). */
+  /** Whether a PUBLISH may run now. If not, the session resumes after a sync (N3). */
   #mayPublish(session: Session): boolean {
     if (!session.authenticated) return true;
-    if (this.#hasMessages === "asked") return false;
+    if (this.#awaitsSync) return false;
     const { kept, server } = this.#parts;
-    const fetched = kept.beforeFirstPublish(
-      session.tenantId,
-      /* hasMoved */ this.#start.attempt > 0,
-    );
-    this.#hasMessages = fetched === undefined || "asked";
-    void fetched?.then(() => {
-      this.#hasMessages = true;
+    const first = this.#start.attempt > 0 ? "first after a move" : "first";
+    const synced = kept.syncBeforePublish(session, this.#hasTriedToPublish ? "later" : first);
+    this.#hasTriedToPublish = true;
+    if (synced === undefined) return true;
+    this.#awaitsSync = true;
+    void synced.then(() => {
+      this.#awaitsSync = false;
       server.answers.touch(session);
     });
-    return fetched === undefined;
+    return false;
   }
 
   /** Fences the earlier attempts through the log, and puts their results in `#earlier`. */

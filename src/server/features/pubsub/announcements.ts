@@ -5,7 +5,7 @@ import type { NodeId } from "../../../raft/types.ts";
 import type { PubSub, Subscriber } from "./pubsub.ts";
 
 /** After this time a subscription is confirmed to its client, even if some node did not answer. */
-const WAIT_MS_MAX = 500;
+export const ANNOUNCEMENT_MS_MAX = 500;
 /** A request that is unanswered for this long may be behind a backlog, so it is sent again. */
 const OVERTAKE_MS = 200;
 
@@ -101,7 +101,7 @@ export class Announcements {
 
   #askAgain(announcement: Announcement): void {
     const confirm = () => this.#confirm(announcement);
-    announcement.timer = this.#clock.after(WAIT_MS_MAX - OVERTAKE_MS, confirm);
+    announcement.timer = this.#clock.after(ANNOUNCEMENT_MS_MAX - OVERTAKE_MS, confirm);
     for (const node of announcement.waitsFor) {
       const unanswered = this.#unansweredBy(node);
       if (unanswered.overtakenId >= announcement.id) continue;

@@ -371,7 +371,11 @@ export class Channels {
     const hub = this.of(tenant);
     if (!this.kept.copies(tenant) || isTooLong(message)) {
       if (!isTooLong(message)) this.kept.skip(tenant);
-      return hub.publishHere(space, channel, payload) + this.#forward(message);
+      if (!this.kept.mayHoldMessagesOf(tenant)) {
+        return hub.publishHere(space, channel, payload) + this.#forward(message);
+      }
+      this.deliver(tenant, space, channel, payload);
+      return hub.receiversHere(space, channel) + this.#forward(message);
     }
     let receivers = hub.receiversHere(space, channel);
     if (this.#remoteNames.size > 0) {

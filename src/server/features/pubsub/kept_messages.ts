@@ -7,9 +7,11 @@ import type { Configuration, NodeId } from "../../../raft/types.ts";
 import { SINCE } from "../../../state_versions.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
 import type { Deliveries } from "../../clients/deliveries.ts";
+import type { Session } from "../../clients/session.ts";
 import type { PeerMessages, PeerRun } from "../../peer_link.ts";
+import { ANNOUNCEMENT_MS_MAX } from "./announcements.ts";
 import { MessageCopies } from "./message_copies.ts";
-import { copyOf } from "./message_encoding.ts";
+import { copyOf, decodeMessages, encodeMessages } from "./message_encoding.ts";
 import { bytesOf, type KeptMessage, MessageHistory } from "./message_history.ts";
 import { LOG, type PlacedPush, Places, type Source } from "./places.ts";
 import type { PublishFlow } from "./publish_flow.ts";
@@ -27,6 +29,9 @@ const SETTLE_MS = 200;
 const QUIET_MS = 500;
 /** A move takes at most this many ticks of the leases, unless a member stays unreachable. */
 const AWAY_TICKS = 3;
+/** After this long without contact, the other nodes may soon confirm subscriptions without it. */
+const CONTACT_MS = 0.8 * ANNOUNCEMENT_MS_MAX;
+/** Shorter strings of a log entry are copied before they are kept. */
 const COPIED_BYTES_MAX = 64 * 1024;
 
 export interface KeptMessagesOptions {
@@ -37,6 +42,8 @@ export interface KeptMessagesOptions {
   readonly hubs: ReadonlyMap<TenantId, PubSub>;
   readonly self: Pick<PeerRun, "nodeId" | "incarnation">;
   readonly configuration: () => Configuration;
+  /** When this node last heard from its leader or, as the leader, from a majority. */
+  readonly majorityContactMs: () => number;
   /** The position of the last applied entry. */
   readonly position: () => number;
   /** That position at the start of this node. */
@@ -68,6 +75,10 @@ export interface Message {
  *
  * Every message for this node's subscribers passes through `#queue`, and then advances the cursor
  * of its tenant's hub. A proxy holds each subscriber's cursor, and presents it to the next node.
+ *
+ * The messages between nodes, besides those of `MessageCopies` and `TenantLeases`:
+ * - `kept tenant…`: some node has kept a PUBLISH of these tenants, so a gap may concern them.
+ * - `publishers numbers texts`: the last PUBLISH of each recent proxy session, without its content.
  */
 export class KeptMessages {
   readonly #options: KeptMessagesOptions;
@@ -78,10 +89,10 @@ export class KeptMessages {
   readonly #publishers = new RecentPublishers();
   /** The members that ran 0.9.0 when they were last connected. That release takes no copies. */
   readonly #olderNodes = new Set<NodeId>();
-  /** The tenants for which this node has sent a `skip` notice, and has kept no message since. */
-  readonly #skippedTenants = new Set<TenantId>();
-  /** The tenants of which this node has kept a message of its own. */
-  readonly #publishedTenants = new Set<TenantId>();
+  /** When this node last sent a tenant's `skip` notice, unless it has kept a message since. */
+  readonly #skipNoticeMs = new Map<TenantId, number>();
+  /** The tenants of which any node has kept a PUBLISH, with or without a lease. */
+  readonly #keptTenants = new Set<TenantId>();
   /**
    * - `starting`: the node keeps all messages, because it does not know the leases yet. That ends
    *   when it meets its peers, or when the history is full for the first time.
@@ -89,6 +100,8 @@ export class KeptMessages {
    */
   #phase: "starting" | "running" | "sealed" = "starting";
   #isSeparated = false;
+  /** The last known contact with a majority, through Raft or a sync. */
+  #contactMs = -Infinity;
   /** For how many more ticks of the leases a subscriber may be on its way to another node. */
   #awayTicks = 0;
   #hasUnsent = false;
@@ -100,7 +113,7 @@ export class KeptMessages {
   #bytesSinceCursors = 0;
 
   constructor(options: KeptMessagesOptions) {
-    const { self: { nodeId, incarnation }, hubs } = this.#options = options;
+    const { self: { nodeId, incarnation }, hubs, peers } = this.#options = options;
     const history = this.#history = new MessageHistory(options.generationBytes);
     this.#queue = new ReceiptQueue(options);
     this.#leases = new TenantLeases({
@@ -120,13 +133,22 @@ export class KeptMessages {
       history,
       self: nodeId,
       onMessage: (message) => this.#keep(message),
-      onGap: () => options.disconnectSubscribersOf(this.#leases.tenants),
+      onGap: () => options.disconnectSubscribersOf([...this.#leases.tenants, ...this.#keptTenants]),
       onNewSource: () => this.#advanceCursorsSoon(),
       onReported: (isUnasked) => {
         if (isUnasked) this.#advanceCursorsSoon();
         if (this.#phase === "starting" && this.#copies.hasMetPeers) this.#phase = "running";
       },
       onConfirmed: (ordinal) => this.#queue.release(ordinal),
+    });
+    peers.on("kept", (_from, args) => {
+      for (const tenant of args.slice(1)) this.#keptTenants.add(Number(tenant));
+    });
+    peers.on("publishers", (_from, [, numbers, texts]) => {
+      for (const message of decodeMessages(numbers, texts)) {
+        // A message that is still to come must not look like its own retry.
+        if (this.#copies.last.covers(message)) this.#publishers.record(message);
+      }
     });
     history.markMissing(LOG, endOfEntry(options.startPosition));
     history.markMissing(nodeId, { position: incarnation, ordinal: 0 });
@@ -162,10 +184,25 @@ export class KeptMessages {
       if (this.#phase === "starting") this.#phase = "running";
     } else {
       this.#olderNodes.delete(nodeId);
-      this.#leases.sendTo(nodeId);
-      this.#copies.connected(nodeId);
+      this.#greet(nodeId);
     }
     this.#advanceCursorsSoon();
+  }
+
+  /**
+   * A node that has just started skips the messages up to the places that `#copies` reports to it.
+   * It needs the tenants before that, to close their subscribers, and the publishers afterwards.
+   */
+  #greet(node: NodeId): void {
+    const { peers } = this.#options;
+    const tenants = [...this.#keptTenants].map(String);
+    this.#leases.sendTo(node);
+    if (tenants.length > 0) peers.send(node, ["kept"].concat(tenants));
+    this.#copies.connected(node);
+    const messages = this.#publishers.all.map(([id, { source, place, request, receivers }]) =>
+      keptMessage(source, place, "channel", NO_MESSAGE, id, request, receivers)
+    );
+    if (messages.length > 0) peers.send(node, ["publishers"].concat(encodeMessages(messages)));
   }
 
   disconnected(node: NodeId): void {
@@ -198,9 +235,19 @@ export class KeptMessages {
     this.#awayTicks = AWAY_TICKS;
   }
 
-  /** Whether a message without receivers may still be owed to a subscriber that this node misses. */
-  get #maySubscribersBeAway(): boolean {
-    return this.#awayTicks > 0 || !this.#copies.reachesAll;
+  /** Whether a message without receivers may be owed to a subscriber that this node does not know. */
+  get #mayMissSubscribers(): boolean {
+    return this.#awayTicks > 0 || !this.#copies.reachesAll || !this.#isInContact();
+  }
+
+  /** Whether this node has heard from a majority recently. If not, it may have missed a lease. */
+  #isInContact(): boolean {
+    const { clock, configuration, self, majorityContactMs } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#contactMs < CONTACT_MS) return true;
+    const raftContactMs = isSoleVoter(configuration(), self.nodeId) ? nowMs : majorityContactMs();
+    this.#contactMs = Math.max(this.#contactMs, raftContactMs);
+    return nowMs - this.#contactMs < CONTACT_MS;
   }
 
   /** Records that the messages of the entries so far are missing, for a tenant or for all. */
@@ -224,9 +271,14 @@ export class KeptMessages {
     this.#copies.flushTo(node);
   }
 
+  /** Whether kept messages of a tenant may still wait for receipts, even if its lease has ended. */
+  mayHoldMessagesOf(tenant: TenantId): boolean {
+    return !this.#queue.isEmpty && this.#keptTenants.has(tenant);
+  }
+
   /** Whether a frame to a node may overtake copies of a tenant's messages, despite `flushTo`. */
   mayBeOvertaken(node: NodeId, tenant: TenantId): boolean {
-    return this.#copies.awaitsReportOf(node) && this.#publishedTenants.has(tenant);
+    return this.#copies.awaitsReportOf(node) && this.#keptTenants.has(tenant);
   }
 
   /**
@@ -234,7 +286,7 @@ export class KeptMessages {
    * publisher's output until a majority has the message. Returns the reply of the PUBLISH.
    */
   publish(message: Message, receivers: number, publisher?: Publisher): number {
-    const { self: { nodeId }, configuration } = this.#options;
+    const { self: { nodeId }, configuration, peers } = this.#options;
     if (this.#phase === "sealed") {
       publisher?.abandonOutput();
       return receivers;
@@ -242,12 +294,15 @@ export class KeptMessages {
     const id = publisher?.attempt?.id ?? "";
     const request = publisher?.attempt?.messageNumber ?? 0;
     const earlier = id === "" ? undefined : this.#publishers.find(id, request);
-    const mayBeHeard = receivers > 0 || earlier !== undefined || this.#maySubscribersBeAway;
+    const mayBeHeard = receivers > 0 || earlier !== undefined || this.#mayMissSubscribers;
     const needsReceipts = mayBeHeard && this.#leases.has(message.tenant) && !this.#isSeparated &&
       !isSoleVoter(configuration(), nodeId);
     if (earlier === undefined) {
-      if (this.#skippedTenants.size > 0) this.#skippedTenants.delete(message.tenant);
-      this.#publishedTenants.add(message.tenant);
+      if (this.#skipNoticeMs.size > 0) this.#skipNoticeMs.delete(message.tenant);
+      if (!this.#keptTenants.has(message.tenant)) {
+        this.#keptTenants.add(message.tenant);
+        peers.broadcast(["kept", `${message.tenant}`]);
+      }
       const place = this.#nextPlace();
       const kept = keptMessage(nodeId, place, message.space, message, id, request, receivers);
       this.#keep(kept, needsReceipts);
@@ -259,9 +314,13 @@ export class KeptMessages {
 
   /** Records that a message of PUBLISH is not kept, so that no subscriber moves across the gap. */
   skip(tenant: TenantId): void {
-    if (this.#skippedTenants.has(tenant) || !this.coversPublished) return;
-    this.#skippedTenants.add(tenant);
-    const { nodeId } = this.#options.self;
+    if (!this.coversPublished) return;
+    const { self: { nodeId }, clock } = this.#options;
+    // Each loss of contact needs a new notice, for the subscribers that are confirmed meanwhile.
+    const validSinceMs = this.#isInContact() ? -Infinity : this.#contactMs + CONTACT_MS;
+    const noticeMs = this.#skipNoticeMs.get(tenant);
+    if (noticeMs !== undefined && noticeMs >= validSinceMs) return;
+    this.#skipNoticeMs.set(tenant, clock.monotonicMs());
     this.#keep(keptMessage(nodeId, this.#nextPlace(), "skip", { ...NO_MESSAGE, tenant }));
     this.#copies.sendToAll();
   }
@@ -275,19 +334,27 @@ export class KeptMessages {
   }
 
   /** Runs a delivery to a tenant's subscribers after all earlier ones. See `Deliveries.run`. */
-  inOrder(tenant: TenantId, bytes: number, deliver: () => number, ordinal = 0): void {
-    this.#queue.add(() => this.#options.deliveries.run(tenant, bytes, deliver), bytes, ordinal);
+  inOrder(tenant: TenantId, bytes: number, deliver: () => number): void {
+    this.#queue.add(tenant, bytes, deliver);
   }
 
   /**
-   * Call it before the first PUBLISH of a proxy's client on this node. Resolves when this node has
-   * the messages that the client's application has published at other nodes, so that the next one
-   * neither repeats nor overtakes them. Returns undefined if there is nothing to wait for.
+   * Call it before each PUBLISH of a proxy's client (protocol.md, N3). `which`: among the client's
+   * on this node. Resolves when this node knows the leases, and has the messages that the client's
+   * application has published elsewhere, so that this one neither repeats nor overtakes them.
+   * Returns undefined if there is nothing to wait for.
    */
-  beforeFirstPublish(tenant: TenantId, hasMoved: boolean): Promise<void> | undefined {
-    if (!this.#leases.has(tenant) || !this.coversPublished || this.#isSeparated) return undefined;
-    const isQuiet = this.#options.clock.monotonicMs() - this.#lastSentMs >= QUIET_MS;
-    return hasMoved || isQuiet ? this.#copies.rounds.run() : undefined;
+  syncBeforePublish(
+    client: Pick<Session, "tenantId" | "hasChosenStale">,
+    which: "first" | "first after a move" | "later",
+  ): Promise<void> | undefined {
+    if (!this.coversPublished || this.#isSeparated) return undefined;
+    const { clock } = this.#options;
+    const mayLackMessages = which === "first"
+      ? this.#leases.has(client.tenantId) && clock.monotonicMs() - this.#lastSentMs >= QUIET_MS
+      : which === "first after a move" && this.keeps(client.tenantId);
+    if (!mayLackMessages && (this.#isInContact() || client.hasChosenStale)) return undefined;
+    return this.#copies.rounds.run().then(() => void (this.#contactMs = clock.monotonicMs()));
   }
 
   /**
@@ -401,7 +468,7 @@ export class KeptMessages {
       const deliver = () =>
         message.isDuplicate ? hub.pass(message) : hub.deliver(kind, channel, payload, message);
       const ordinal = needsReceipts ? place.ordinal : 0;
-      this.inOrder(tenant, channel.length + payload.length, deliver, ordinal);
+      this.#queue.add(tenant, channel.length + payload.length, deliver, ordinal);
     }
     this.#bytesSinceCursors += bytesOf(message);
     if (this.#bytesSinceCursors > history.generationBytes / 4) this.#advanceCursorsSoon();

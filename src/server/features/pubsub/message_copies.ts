@@ -33,6 +33,15 @@ interface Peer {
   awaited: number;
 }
 
+/** Whether the peer has a subscriber for a message that it has not confirmed. */
+function isAwaited({ awaited, confirmed }: Peer): boolean {
+  return awaited > confirmed;
+}
+
+function isFarBehind({ sentBytes, confirmedBytes }: Peer): boolean {
+  return sentBytes - confirmedBytes > UNCONFIRMED_BYTES_MAX;
+}
+
 export interface MessageCopiesOptions {
   readonly peers: PeerMessages;
   readonly clock: Clock;
@@ -42,7 +51,7 @@ export interface MessageCopiesOptions {
   readonly configuration: () => Configuration;
   /** Receives each message of another node once, in the order of its source. */
   readonly onMessage: (message: KeptMessage) => void;
-  /** This node will never get some messages that it should have got. */
+  /** This node will never get some messages, which its subscribers may have been owed. */
   readonly onGap: () => void;
   /** This node has learned of a source, whose earlier messages it does not get. */
   readonly onNewSource: () => void;
@@ -77,6 +86,8 @@ export class MessageCopies {
   /** The number of this node's last message that a majority has. */
   #confirmed = 0;
   #batchTimer: Timer | undefined;
+  /** The result of `#unreached` for a configuration; undefined after a change of `#peers`. */
+  #unreachedIn: { readonly configuration: Configuration; readonly ids: NodeId[] } | undefined;
 
   constructor(options: MessageCopiesOptions) {
     const { peers } = this.#options = options;
@@ -143,6 +154,7 @@ export class MessageCopies {
       isWitness: true,
       awaited: 0,
     });
+    this.#unreachedIn = undefined;
     this.rounds.onConnected(id);
   }
 
@@ -150,6 +162,7 @@ export class MessageCopies {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
     this.#peers.delete(id);
+    this.#unreachedIn = undefined;
     this.#options.flow.report(peer, 0);
     for (const other of this.#peers.values()) other.isWitness ||= peer.isWitness;
     this.rounds.onDisconnected(id);
@@ -172,7 +185,7 @@ export class MessageCopies {
    */
   sendOwn(needsReceipts: boolean): void {
     for (const peer of this.#peers.values()) {
-      if ((needsReceipts && peer.isWitness) || peer.awaited > peer.confirmed) this.#sendPaced(peer);
+      if ((needsReceipts && peer.isWitness) || isAwaited(peer)) this.#send(peer);
       else {
         this.#batchTimer ??= this.#options.clock.after(BATCH_MS, () => {
           this.#batchTimer = undefined;
@@ -203,8 +216,7 @@ export class MessageCopies {
    * subscribers does not slow publishers down.
    */
   #sendPaced(peer: Peer): void {
-    const isBehind = peer.sentBytes - peer.confirmedBytes > UNCONFIRMED_BYTES_MAX;
-    if (!isBehind || peer.isWitness || peer.awaited > peer.confirmed) this.#send(peer);
+    if (!isFarBehind(peer) || peer.isWitness || isAwaited(peer)) this.#send(peer);
   }
 
   #send(peer: Peer): void {
@@ -235,35 +247,41 @@ export class MessageCopies {
     this.#reportBacklog(peer);
   }
 
+  /** The number of this node's last message that all connected members have. */
   #stable(): number {
     let stable = Infinity;
     for (const { confirmed } of this.#peers.values()) stable = Math.min(stable, confirmed);
     return stable;
   }
 
-  #unreached(): NodeId[] {
-    const { self, configuration } = this.#options;
-    return memberIds(configuration()).filter((id) => id !== self && !this.#peers.has(id));
+  /** The other members that are not connected. */
+  #unreached(): readonly NodeId[] {
+    const configuration = this.#options.configuration();
+    if (this.#unreachedIn?.configuration !== configuration) {
+      const isUnreached = (id: NodeId) => id !== this.#options.self && !this.#peers.has(id);
+      this.#unreachedIn = { configuration, ids: memberIds(configuration).filter(isUnreached) };
+    }
+    return this.#unreachedIn.ids;
   }
 
   #reportBacklog(peer: Peer): void {
-    const isAwaited = peer.awaited > peer.confirmed;
-    this.#options.flow.report(peer, isAwaited ? peer.sentBytes - peer.confirmedBytes : 0);
+    this.#options.flow.report(peer, isAwaited(peer) ? peer.sentBytes - peer.confirmedBytes : 0);
   }
 
   #onCopies(from: NodeId, args: readonly Bytes[]): void {
+    const [, sentBytes, stable, unreachedIds, numbers, texts] = args;
     const sender = this.#peers.get(from);
     if (sender === undefined) return;
-    for (const message of decodeMessages(args[4], args[5])) {
+    for (const message of decodeMessages(numbers, texts)) {
       if (message.source !== from) sender.has.raise(message.source, message.place);
       this.#receive(from, message);
     }
     const { position, ordinal } = this.last.of(from);
-    this.#options.peers.send(from, ["receipt", args[1], `${position}`, `${ordinal}`]);
-    const unreached = args[3] === "" ? [] : args[3].split(" ").map(Number);
+    this.#options.peers.send(from, ["receipt", sentBytes, `${position}`, `${ordinal}`]);
+    const unreached = unreachedIds === "" ? [] : unreachedIds.split(" ").map(Number);
     for (const peer of this.#peers.values()) {
       if (unreached.includes(peer.id)) this.#sendPaced(peer);
-      else if (peer.hasReported) peer.has.raise(from, { position, ordinal: +args[2] });
+      else if (peer.hasReported) peer.has.raise(from, { position, ordinal: +stable });
     }
   }
 
@@ -288,7 +306,7 @@ export class MessageCopies {
   #onReceipt(from: NodeId, [, sentBytes, incarnation, ordinal]: readonly Bytes[]): void {
     const peer = this.#peers.get(from);
     if (peer === undefined) return;
-    const wasBehind = peer.sentBytes - peer.confirmedBytes > UNCONFIRMED_BYTES_MAX;
+    const wasBehind = isFarBehind(peer);
     peer.confirmedBytes = +sentBytes;
     this.#confirm(peer, { position: +incarnation, ordinal: +ordinal });
     if (wasBehind && this.#isOwed(peer)) this.#sendPaced(peer);
@@ -337,7 +355,9 @@ export class MessageCopies {
 
   /** Begins to follow a source after a place. */
   #adopt(source: Source, place: LogPlace): void {
-    this.#skipTo(source, place);
+    // The first place of an incarnation is its `start` notice.
+    if (place.ordinal > 1) this.#giveUp(source, place);
+    else this.#skipTo(source, place);
     this.#options.onNewSource();
   }
 

@@ -96,7 +96,8 @@ export class MessageHistory {
 
   #rotate(): void {
     for (const [source, messages] of this.#older.bySource) {
-      for (const [at, { kind, tenant, place }] of messages.entries()) {
+      for (let at = 0; at < messages.length; at++) {
+        const { kind, tenant, place } = messages[at];
         const isLastOfRun = messages[at + 1]?.tenant !== tenant ||
           messages[at + 1].kind === "start";
         if (isLastOfRun && kind !== "start") this.markMissing(source, place, tenant);

@@ -1,4 +1,6 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
+import type { TenantId } from "../../../storage/databases.ts";
+import type { Deliveries } from "../../clients/deliveries.ts";
 import type { Session } from "../../clients/session.ts";
 import type { PublishFlow } from "./publish_flow.ts";
 
@@ -15,13 +17,15 @@ export type Publisher = Pick<Session, "holdOutput" | "releaseOutput" | "abandonO
 interface QueuedDelivery {
   /** The number of this node's message whose receipts it needs; 0: it only waits for its turn. */
   readonly ordinal: number;
+  readonly tenant: TenantId;
   readonly bytes: number;
-  readonly deliver: () => void;
+  readonly deliver: () => number;
 }
 
 export interface ReceiptQueueOptions {
   readonly clock: Clock;
   readonly flow: PublishFlow;
+  readonly deliveries: Deliveries;
   /** Makes the loop send a publisher's output, and resume its requests. */
   readonly wake: (publisher: Publisher) => void;
 }
@@ -50,10 +54,10 @@ export class ReceiptQueue {
     return this.#deliveries.length === 0;
   }
 
-  /** Calls `deliver` after all earlier deliveries, and after the receipts for `ordinal`, if any. */
-  add(deliver: () => void, bytes: number, ordinal = 0): void {
-    if (ordinal === 0 && this.isEmpty) return deliver();
-    this.#deliveries.push({ ordinal, bytes, deliver });
+  /** Passes a delivery to `Deliveries.run` after all earlier ones, and the receipts for `ordinal`. */
+  add(tenant: TenantId, bytes: number, deliver: () => number, ordinal = 0): void {
+    if (ordinal === 0 && this.isEmpty) return this.#options.deliveries.run(tenant, bytes, deliver);
+    this.#deliveries.push({ ordinal, tenant, bytes, deliver });
     if (ordinal > 0) this.#lastOrdinal = ordinal;
     this.#options.flow.report(this, this.#bytes += bytes);
     this.#timer ??= this.#options.clock.after(CHECK_MS, () => this.#check());
@@ -78,9 +82,9 @@ export class ReceiptQueue {
     this.noteProgress();
     const due = this.#deliveries.slice(0, firstHeld < 0 ? undefined : firstHeld);
     // Remove them only afterwards, so that nothing that a delivery causes can overtake the others.
-    for (const { deliver, bytes } of due) {
+    for (const { tenant, bytes, deliver } of due) {
       this.#bytes -= bytes;
-      deliver();
+      this.#options.deliveries.run(tenant, bytes, deliver);
     }
     this.#deliveries.splice(0, due.length);
     this.#options.flow.report(this, this.#bytes);

@@ -1,6 +1,8 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import type { LogPlace } from "../../../base/log_place.ts";
 import { copyOf } from "./message_encoding.ts";
 import type { KeptMessage } from "./message_history.ts";
+import type { Source } from "./places.ts";
 
 /** Two generations are kept, so at least this many of the latest publishers are known. */
 const GENERATION_PUBLISHERS = 8192;
@@ -8,6 +10,8 @@ const GENERATION_PUBLISHERS = 8192;
 interface LastPublish {
   request: number;
   receivers: number;
+  source: Source;
+  place: LogPlace;
 }
 
 /**
@@ -24,20 +28,27 @@ export class RecentPublishers {
     return last !== undefined && request <= last.request ? last : undefined;
   }
 
+  /** The sessions and their messages, the least recent first. A session may occur twice. */
+  get all(): [publisher: Bytes, Readonly<LastPublish>][] {
+    return [...this.#older, ...this.#newer];
+  }
+
   /** Records a message of a proxy session. Returns false if it is the copy of an earlier one. */
-  record({ publisher, request, receivers }: KeptMessage): boolean {
+  record({ publisher, request, receivers, source, place }: KeptMessage): boolean {
     const last = this.#newer.get(publisher);
     if (request <= ((last ?? this.#older.get(publisher))?.request ?? -Infinity)) return false;
     if (last !== undefined) {
       last.request = request;
       last.receivers = receivers;
+      last.source = source;
+      last.place = place;
       return true;
     }
     if (this.#newer.size === GENERATION_PUBLISHERS) {
       this.#older = this.#newer;
       this.#newer = new Map();
     }
-    this.#newer.set(copyOf(publisher), { request, receivers });
+    this.#newer.set(copyOf(publisher), { request, receivers, source, place });
     return true;
   }
 }

@@ -3,27 +3,7 @@ import type { ChannelSpace } from "../../../../src/commands/pubsub/view.ts";
 import { Channels, type ChannelsOptions } from "../../../../src/server/features/pubsub/channels.ts";
 import { EMPTY_CONFIGURATION } from "../../../../src/raft/types.ts";
 import type { MessageHandler } from "../../../../src/server/peer_link.ts";
-import { FakeClock } from "../../fakes.ts";
-
-/** Its timers run in `advance`, at their time. */
-class ManualClock extends FakeClock {
-  readonly #timers = new Set<{ readonly atMs: number; readonly run: () => void }>();
-
-  override after(delayMs: number, run: () => void) {
-    const timer = { atMs: this.nowMs + delayMs, run };
-    this.#timers.add(timer);
-    return { cancel: () => void this.#timers.delete(timer) };
-  }
-
-  advance(ms: number): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
-      this.nowMs++;
-      for (const timer of this.#timers) {
-        if (timer.atMs <= this.nowMs && this.#timers.delete(timer)) timer.run();
-      }
-    }
-  }
-}
+import { ManualClock } from "./fake_nodes.ts";
 
 function withPeer() {
   const handlers = new Map<string, MessageHandler>();
@@ -42,6 +22,7 @@ function withPeer() {
     onMissed() {},
     self: { nodeId: 1, incarnation: 1 },
     configuration: () => ({ ...EMPTY_CONFIGURATION, voters: [1, 2] }),
+    majorityContactMs: () => clock.nowMs,
     position: () => 0,
     startPosition: 0,
     generationBytes: 1024,
