@@ -3,7 +3,7 @@ import type { Bytes } from "../base/bytes.ts";
 import { err, ErrorReply, type Reply, Status } from "../resp/reply.ts";
 
 /** The most bytes of a client's arguments that Redis quotes in an error. */
-export const QUOTED_BYTES_MAX = 128;
+const QUOTED_BYTES_MAX = 128;
 
 /** The reply of `NAME HELP`: Redis's first line, `lines`, and the line about HELP itself. */
 export function helpReply(name: string, lines: readonly string[]): readonly Reply[] {
@@ -41,9 +41,14 @@ export function quoted(bytes: Bytes, limit = Infinity): Bytes {
   return bytes.slice(0, Math.min(limit, nul < 0 ? bytes.length : nul));
 }
 
+/** The start of a client's argument, as much of it as an error quotes. */
+export function quotedStart(bytes: Bytes): Bytes {
+  return quoted(bytes, QUOTED_BYTES_MAX);
+}
+
 /** Redis's error for an unknown subcommand of a command that has no subcommand table. */
 export function unknownSubcommandOrArity(name: string, subcommand: Bytes): ErrorReply {
-  const shown = quoted(subcommand, QUOTED_BYTES_MAX);
+  const shown = quotedStart(subcommand);
   return errQuoting(
     `unknown subcommand or wrong number of arguments for '${shown}'. ` +
       `Try ${name.toUpperCase()} HELP.`,
@@ -57,5 +62,5 @@ export function unknownCommand(argv: readonly Bytes[]): ErrorReply {
     args += `'${quoted(argv[i], QUOTED_BYTES_MAX - args.length)}' `;
   }
   const rest = argv.length === 1 ? "" : `, with args beginning with: ${args}`;
-  return errQuoting(`unknown command '${quoted(argv[0], QUOTED_BYTES_MAX)}'${rest}`);
+  return errQuoting(`unknown command '${quotedStart(argv[0])}'${rest}`);
 }

@@ -11,7 +11,7 @@ import { sentinelCommand } from "./discovery/sentinel.ts";
 import { dumpCommands } from "./keys/dump.ts";
 import { restorePartCommand } from "./keys/rebuild.ts";
 import { expireCommands } from "./keys/expire.ts";
-import { errQuoting, quoted, QUOTED_BYTES_MAX, unknownCommand } from "./help.ts";
+import { errQuoting, quotedStart, unknownCommand } from "./help.ts";
 import { flushSlotsCommands } from "./keys/flush_slots.ts";
 import { functionCommands } from "./scripting/functions.ts";
 import { geoCommands } from "./geo/positions.ts";
@@ -177,7 +177,7 @@ export function resolve(argv: readonly Bytes[]): RunnableCommand | ErrorReply {
   const subcommand = command.subcommands.get(argv[1]) ??
     command.subcommands.get(argv[1].toLowerCase());
   if (subcommand === undefined) {
-    const name = quoted(argv[1], QUOTED_BYTES_MAX);
+    const name = quotedStart(argv[1]);
     return errQuoting(`unknown subcommand '${name}'. Try ${command.name.toUpperCase()} HELP.`);
   }
   return checkArity(subcommand, argv);

@@ -13,13 +13,7 @@ import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { Selector } from "../../storage/metadata/users.ts";
 import type { Command, RunnableCommand } from "../command.ts";
 import { localContainer, type LocalRun } from "../define_local.ts";
-import {
-  errQuoting,
-  helpReply,
-  quoted,
-  QUOTED_BYTES_MAX,
-  unknownSubcommandOrArity,
-} from "../help.ts";
+import { errQuoting, helpReply, quoted, quotedStart, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
 import { redactRange } from "../redact.ts";
@@ -111,7 +105,7 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     if (argv.length > 3) return unknownSubcommandOrArity("acl", argv[1]);
     const category = argv[2].toLowerCase();
     if (!CATEGORIES.includes(category)) {
-      return errQuoting(`Unknown category '${quoted(argv[2], QUOTED_BYTES_MAX)}'`);
+      return errQuoting(`Unknown category '${quotedStart(argv[2])}'`);
     }
     const commands = [...(await loadCatalog(table())).values()];
     return commands.filter(({ categories }) => categories.has(category)).map(({ name }) => name);

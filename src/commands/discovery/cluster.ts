@@ -17,7 +17,7 @@ import type { Command, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand } from "../define.ts";
 import { localCommand, localContainer, type LocalRun, type Subcommand } from "../define_local.ts";
-import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
+import { errQuoting, helpReply, quotedStart, unknownSubcommandOrArity } from "../help.ts";
 import { INVALID_SLOT, parseRanges } from "../keys/flush_slots.ts";
 import type { LocalContext } from "../local_context.ts";
 import { OptionParser } from "../option_parser.ts";
@@ -46,7 +46,7 @@ function migrateSlots(context: LocalContext, argv: readonly Bytes[]): Reply | Pr
     if (countSlots(slots) !== countSlots(ranges)) return err("Slot ranges in migrations overlap");
     const targetId = argv[nodeAt + 1];
     const target = shards.find(({ endpoints }) => endpoints.some(({ id }) => id === targetId));
-    if (target === undefined) return errQuoting(`Unknown node name: ${quoted(targetId, 128)}`);
+    if (target === undefined) return errQuoting(`Unknown node name: ${quotedStart(targetId)}`);
     if (target === ownShard) return err("Target node can not be this node, or one of its shard");
     requests.push({ target: target.id, slots });
     at = nodeAt + 2;
@@ -178,7 +178,7 @@ function replicas(context: LocalContext, [, , wantedId]: readonly Bytes[]): Repl
   const shard = listShards(context).find(({ endpoints }) =>
     endpoints.some(({ id }) => id === wantedId)
   );
-  if (shard === undefined) return errQuoting(`Unknown node ${quoted(wantedId, 128)}`);
+  if (shard === undefined) return errQuoting(`Unknown node ${quotedStart(wantedId)}`);
   if (wantedId !== shard.endpoints[0].id) return err("The specified node is not a master");
   return nodeLines(shard).slice(1);
 }
@@ -205,7 +205,7 @@ function links({ node }: LocalContext): Reply {
 function failureReports(context: LocalContext, [, , wantedId]: readonly Bytes[]): Reply {
   const all = listShards(context).flatMap(({ endpoints }) => endpoints);
   const found = all.find(({ id }) => id === wantedId);
-  if (found === undefined) return errQuoting(`Unknown node ${quoted(wantedId, 128)}`);
+  if (found === undefined) return errQuoting(`Unknown node ${quotedStart(wantedId)}`);
   return Number(!found.member.isConnected);
 }
 

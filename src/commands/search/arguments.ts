@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { CommandError, fail } from "../command_error.ts";
-import { errQuoting, quoted, QUOTED_BYTES_MAX } from "../help.ts";
+import { errQuoting, quotedStart } from "../help.ts";
 import { parseDouble } from "../numbers/double.ts";
 
 /** Longer than any keyword. Only this much of an argument is converted to upper case. */
@@ -14,7 +14,7 @@ export function withoutCode(text: Bytes): ErrorReply {
 
 /** Quotes a client's argument for an error message. */
 export function quoteArgument(arg: Bytes): Bytes {
-  return `'${quoted(arg, QUOTED_BYTES_MAX)}'`;
+  return `'${quotedStart(arg)}'`;
 }
 
 /** The error for an option that RediSearch has and Balsa does not. */

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { fail } from "../command_error.ts";
-import { quoted } from "../help.ts";
+import { quotedStart } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { withoutCode } from "./arguments.ts";
 import type { Field } from "./index/schema.ts";
@@ -14,7 +14,7 @@ import { Outdated, type Task, type TaskContext } from "./task.ts";
 export const UNKNOWN_INDEX = new ErrorReply("Unknown index name");
 
 export function noSuchIndex(name: Bytes): ErrorReply {
-  return withoutCode(`${quoted(name, 128)}: no such index`);
+  return withoutCode(`${quotedStart(name)}: no such index`);
 }
 
 /** A read of an index's contents. */

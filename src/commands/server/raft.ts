@@ -13,7 +13,7 @@ import {
 } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import { localCommand, localContainer, type LocalRun } from "../define_local.ts";
-import { errQuoting, helpReply, quoted } from "../help.ts";
+import { errQuoting, helpReply, quotedStart } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { DEFAULT_TARGET, RDB_TARGETS } from "../rdb/value.ts";
@@ -47,7 +47,7 @@ function clusterInit({ node }: LocalContext): Reply {
 async function clusterJoin({ node }: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
   const addresses = argv.slice(2);
   const invalid = addresses.find((address) => !isAddress(address));
-  if (invalid !== undefined) return errQuoting(`invalid node address '${quoted(invalid, 128)}'`);
+  if (invalid !== undefined) return errQuoting(`invalid node address '${quotedStart(invalid)}'`);
   const answer = await node.cluster.join(addresses);
   return answer.ok ? OK : failureReply(answer);
 }
@@ -155,7 +155,7 @@ async function nodeAdd({ node }: LocalContext, argv: readonly Bytes[]): Promise<
   const id = parseId(argv[2], /* min */ 0);
   if (id === undefined) return INVALID_NODE_ID;
   const address = argv[3];
-  if (!isAddress(address)) return errQuoting(`invalid node address '${quoted(address, 128)}'`);
+  if (!isAddress(address)) return errQuoting(`invalid node address '${quotedStart(address)}'`);
   const request: ClusterRequest = id === 0
     ? { kind: "join", address }
     : { kind: "add", id, address };

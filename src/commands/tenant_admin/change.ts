@@ -6,7 +6,7 @@ import { TENANT_IDS_MAX, type TenantId, tenantOf } from "../../storage/databases
 import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { errQuoting, quoted } from "../help.ts";
+import { errQuoting, quotedStart } from "../help.ts";
 import { since } from "../since.ts";
 import { DEFAULT_LIMITS } from "../tenants/limits.ts";
 import { resetsLevel } from "./parameters.ts";
@@ -39,7 +39,7 @@ export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
 });
 
 export function noSuchTenant(name: Bytes): ErrorReply {
-  return errQuoting(`No such tenant '${quoted(name, 128)}': balsa tenant list shows all`);
+  return errQuoting(`No such tenant '${quotedStart(name)}': balsa tenant list shows all`);
 }
 
 /** `add name hash (parameter value) …` */

@@ -5,7 +5,7 @@ import type { TenantDefinition, TenantLimits } from "../../storage/metadata/tena
 import { ACCEPTED_PARAMETERS } from "../config/accepted.ts";
 import { CONFIG_PARAMETERS } from "../config/parameters.ts";
 import { type ConfigParameter, type ConfigType, integer, memory } from "../config/types.ts";
-import { errQuoting, quoted } from "../help.ts";
+import { errQuoting, quotedStart } from "../help.ts";
 import { UNITS_PER_MS } from "../tenants/work.ts";
 
 const LIMIT_TYPES: Readonly<Record<keyof TenantLimits, ConfigType>> = {
@@ -107,7 +107,7 @@ export function parseTenantParameters(args: readonly Bytes[]): Bytes[] | ErrorRe
     const type = types.get(name);
     if (type === undefined) {
       const knownNames = [...types.keys()].join(", ");
-      return errQuoting(`A tenant has no parameter '${quoted(args[at], 128)}': use ${knownNames}`);
+      return errQuoting(`A tenant has no parameter '${quotedStart(args[at])}': use ${knownNames}`);
     }
     if (resetsLevel(name, args[at + 1])) {
       pairs.push(name, INHERITED_LEVEL);

@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { estimateParsedBytes, JsonSyntaxError, parseJson } from "../../storage/json/parse.ts";
 import { JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import { CommandError, fail } from "../command_error.ts";
-import { quoted } from "../help.ts";
+import { quotedStart } from "../help.ts";
 import { isTrue, toNumber, type Value } from "../search/aggregate/values.ts";
 import { parseOperators } from "../search/operators.ts";
 import { QueryReader, QUOTED } from "../search/query/query_reader.ts";
@@ -83,7 +83,7 @@ function parseTest(text: Bytes): (attribute: Bytes) => boolean {
     term = parseTerm(new QueryReader(text));
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    fail(`syntax error in FILTER expression near: ${quoted(text, 128)}`);
+    fail(`syntax error in FILTER expression near: ${quotedStart(text)}`);
   }
   return (attribute) => {
     try {

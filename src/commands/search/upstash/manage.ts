@@ -6,7 +6,7 @@ import { tenantOf } from "../../../storage/databases.ts";
 import { fail } from "../../command_error.ts";
 import type { DataContext } from "../../data_context.ts";
 import { globMatches } from "../../glob.ts";
-import { quoted } from "../../help.ts";
+import { quotedStart } from "../../help.ts";
 import type { LocalContext } from "../../local_context.ts";
 import { Arguments, quoteArgument } from "../arguments.ts";
 import {
@@ -38,7 +38,7 @@ export function create(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   if (mayExist && comparableDefinition(existing) === comparableDefinition(definition)) return 0;
   const reason = mayExist ? " with another definition: drop it first" : "";
-  fail(`Index ${quoted(argv[1], 128)} already exists${reason}`);
+  fail(`Index ${quotedStart(argv[1])} already exists${reason}`);
 }
 
 /**

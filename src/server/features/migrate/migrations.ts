@@ -2,7 +2,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
-import { errQuoting, oneLine, quoted } from "../../../commands/help.ts";
+import { errQuoting, oneLine, quotedStart } from "../../../commands/help.ts";
 import type { MigrateRequest } from "../../../commands/local_context.ts";
 import { ErrorReply, OK, type Reply, Status, unknownOutcome } from "../../../resp/reply.ts";
 import { NO_EXPIRY } from "../../../storage/redis_operations.ts";
@@ -230,7 +230,7 @@ function ioError(failed: "writing" | "reading"): ErrorReply {
 
 /** The error for a key that the target has, and this node still has as well. */
 function notDeleted(key: Bytes, reply: Reply): ErrorReply {
-  const name = quoted(key, 128);
+  const name = quotedStart(key);
   const reason = reply instanceof ErrorReply
     ? `deleting it here failed: ${reply.text}`
     : "it has changed here meanwhile and was not deleted";

@@ -1,7 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { pushAll } from "../../../base/arrays.ts";
 import { type Bytes, fromUint8Array, joinBuffers, toBuffer } from "../../../base/bytes.ts";
-import { quoted } from "../../../commands/help.ts";
+import { quotedStart } from "../../../commands/help.ts";
 import { WHOLE_VALUE_SHARE } from "../../../commands/memory_limit.ts";
 import { RdbFileReader, type RdbItem, type RdbKey } from "../../../commands/rdb/file_reader.ts";
 import { Reader } from "../../../commands/rdb/reader.ts";
@@ -116,7 +116,7 @@ export class SyncedData {
     const { db, key, expireAtMs, version, content, memoryBytes = 0, part } = item;
     if (db >= this.#databaseCount) {
       throw new CannotFollow(
-        `the source has key '${quoted(key, 128)}' in database ${db}, this cluster has ` +
+        `the source has key '${quotedStart(key)}' in database ${db}, this cluster has ` +
           `${this.#databaseCount}`,
       );
     }
@@ -156,7 +156,7 @@ export class SyncedData {
       case "module":
         if (item.key === undefined) return void this.skippedModules.add(item.name);
         throw new CannotFollow(
-          `the source has key '${quoted(item.key, 128)}' of the module type ${item.name}`,
+          `the source has key '${quotedStart(item.key)}' of the module type ${item.name}`,
         );
     }
   }

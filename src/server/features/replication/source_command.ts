@@ -3,7 +3,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
 import { runCommand } from "../../../commands/run.ts";
-import { quoted } from "../../../commands/help.ts";
+import { quotedStart } from "../../../commands/help.ts";
 import { loadExpiry, loadValue } from "../../../commands/keys/dump.ts";
 import { commandToAdd } from "../../../commands/rdb/parts.ts";
 import { readValue } from "../../../commands/rdb/read.ts";
@@ -135,7 +135,7 @@ function keys(context: DataContext, source: SourceTable, args: readonly Bytes[])
     const atMs = expireAtMs === "" ? undefined : Number(expireAtMs);
     context.ops.del(context.db, key);
     if (loadValue(context, key, content, Number(version), atMs)) continue;
-    refusal = err(`the value of key '${quoted(key, 128)}' cannot be read`);
+    refusal = err(`the value of key '${quotedStart(key)}' cannot be read`);
   }
   context.notifier = notifier;
   return refusal ?? DONE;
@@ -149,7 +149,7 @@ function part(context: DataContext, source: SourceTable, args: readonly Bytes[])
   const [loadNumber, db, key, expireAtMs, , content] = args;
   if (source.state.loads !== Number(loadNumber) || source.state.link !== "sync") return STALE;
   const argv = commandToAdd(key, readValue(content, "redis", undefined, context.version));
-  if (argv === undefined) return err(`the value of key '${quoted(key, 128)}' cannot be read`);
+  if (argv === undefined) return err(`the value of key '${quotedStart(key)}' cannot be read`);
   const command = resolve(argv);
   assert(!(command instanceof ErrorReply) && command.path === "write", "a part is a known write");
   const { notifier } = context;
@@ -240,7 +240,7 @@ function runSourceCommand(context: DataContext, argv: readonly Bytes[]): Bytes {
   // The source sends PFCOUNT when it has cached the result in the key. No reply depends on that.
   if (command.path === "read") return "";
   const reply = runCommand(context, command, argv);
-  return reply instanceof ErrorReply ? `'${quoted(argv[0], 128)}' failed: ${reply.text}` : "";
+  return reply instanceof ErrorReply ? `'${quotedStart(argv[0])}' failed: ${reply.text}` : "";
 }
 
 /** Empties the databases that a full sync is loaded into. */

@@ -2,7 +2,7 @@ import { sleep } from "../../../base/clock.ts";
 import type { SourceLinkOptions } from "./source_link.ts";
 import type { TlsClientOptions } from "../../../sockets/types.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { quoted } from "../../../commands/help.ts";
+import { quotedStart } from "../../../commands/help.ts";
 import { isTooMuchMemory, tooLargeToCopy } from "../../../commands/memory_limit.ts";
 import { RdbFileError, ValueTooLarge } from "../../../commands/rdb/file_reader.ts";
 import { ProtocolError, RequestDecoder } from "../../../resp/decoder.ts";
@@ -243,5 +243,5 @@ export class SourceSession {
 }
 
 function describeKey(key: Bytes | undefined): string {
-  return key === undefined ? "a value of the source" : `the source's key '${quoted(key, 128)}'`;
+  return key === undefined ? "a value of the source" : `the source's key '${quotedStart(key)}'`;
 }

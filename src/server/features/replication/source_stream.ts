@@ -1,6 +1,6 @@
 import { pushAll } from "../../../base/arrays.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { quoted } from "../../../commands/help.ts";
+import { quoted, quotedStart } from "../../../commands/help.ts";
 import { tooLargeToCopy } from "../../../commands/memory_limit.ts";
 import { keysOf, resolve } from "../../../commands/table.ts";
 import { COMMAND_BYTES_MAX, DATABASE_COUNT } from "../../../constants.ts";
@@ -121,7 +121,7 @@ export function describeWrite(argv: readonly Bytes[]): string {
   if (name === undefined) return "a write of the source";
   const command = resolve(argv);
   const key = command instanceof ErrorReply ? argv[1] : keysOf(command, argv)[0];
-  const target = key === undefined ? "" : ` of key '${quoted(key, 128)}'`;
+  const target = key === undefined ? "" : ` of key '${quotedStart(key)}'`;
   return `the source's ${quoted(name, 32)}${target}`;
 }
 

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import { readCommand } from "../../../commands/define.ts";
-import { errQuoting, quoted } from "../../../commands/help.ts";
+import { errQuoting, quotedStart } from "../../../commands/help.ts";
 import { err, ErrorReply, OK, type Reply, unknownOutcome } from "../../../resp/reply.ts";
 import {
   isInRoster,
@@ -146,7 +146,7 @@ export class ShardMembership {
     const rosterCopy = this.#exchange.rosterCopy();
     const { roster } = rosterCopy;
     if (!isInRoster(rosterCopy, id)) {
-      return errQuoting(`Unknown shard ${quoted(id, 128)}: balsa status lists all`);
+      return errQuoting(`Unknown shard ${quotedStart(id)}: balsa status lists all`);
     }
     const shards = roster.shards.filter((each) => each.id !== id);
     const next = { ...roster, version: roster.version + 1, shards };

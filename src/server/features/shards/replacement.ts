@@ -1,6 +1,6 @@
 import { sleep } from "../../../base/clock.ts";
 import { formatRanges } from "../../../base/slots.ts";
-import { errQuoting, quoted } from "../../../commands/help.ts";
+import { errQuoting, quotedStart } from "../../../commands/help.ts";
 import { type Replacement, shortShardId } from "../../../commands/shards_view.ts";
 import { err, ErrorReply, type Reply, unknownOutcome } from "../../../resp/reply.ts";
 import {
@@ -117,7 +117,7 @@ export class ShardReplacement {
     const before = this.#exchange.rosterCopy();
     for (const { id, lost } of candidates) {
       if (!isInRoster(before, lost)) {
-        throw new Refused(errQuoting(`Unknown shard ${quoted(lost, 128)}: balsa status lists all`));
+        throw new Refused(errQuoting(`Unknown shard ${quotedStart(lost)}: balsa status lists all`));
       }
       if (isInRoster(before, id)) {
         throw new Refused(err(`That node belongs to shard ${shortShardId(id)} already`));
