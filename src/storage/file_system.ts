@@ -74,6 +74,7 @@ export function networkTypeIn(mounts: string, path: string): string | undefined 
   let found = { point: "", type: "" };
   for (const line of mounts.split("\n")) {
     const [, escaped = "", type = ""] = line.split(" ");
+    // Decode octal escapes such as \040, and end the mount point with a slash.
     const point = escaped
       .replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(parseInt(code, 8)))
       .replace(/([^/])$/, "$1/");

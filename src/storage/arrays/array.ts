@@ -47,7 +47,7 @@ export class PagedArray extends PagedValue {
   setInsertedAt(index: Uint64 | undefined): void {
     if (index === undefined) this.delete(CURSOR, 0, "");
     else this.put(CURSOR, 0, "", 0, String(index));
-    this.changed(0, 0);
+    this.changed(/* elements */ 0, /* bytes */ 0);
   }
 
   get(index: Uint64): Bytes | undefined {

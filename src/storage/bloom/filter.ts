@@ -89,7 +89,7 @@ export class PagedBloom extends PagedValue implements BloomOperations {
     this.put(SETTINGS, 0, "", 0, packNumbers([flags, expansion]));
     let bytes = ELEMENT_BYTES;
     for (const [index, filter] of filters.entries()) bytes += this.#putFilter(index, filter);
-    this.changed(1, bytes);
+    this.changed(/* elements */ 1, bytes);
   }
 
   bits(): (position: number) => boolean {
@@ -117,7 +117,7 @@ export class PagedBloom extends PagedValue implements BloomOperations {
       const byte = String.fromCharCode(part.charCodeAt(at) | (1 << (bit & 7)));
       if (byte !== part[at]) this.#putPart(number, part.slice(0, at) + byte + part.slice(at + 1));
     }
-    this.changed(0, this.#putFilter(index, filter));
+    this.changed(/* elements */ 0, this.#putFilter(index, filter));
   }
 
   *read(start: number, end: number): Iterable<Bytes> {
@@ -139,7 +139,7 @@ export class PagedBloom extends PagedValue implements BloomOperations {
       if (part !== oldPart) this.#putPart(number, part);
       done += chunk.length;
     }
-    this.changed(0, 0);
+    this.changed(/* elements */ 0, /* bytes */ 0);
   }
 
   /** A part without the zeros at its end. */

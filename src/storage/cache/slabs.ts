@@ -91,7 +91,8 @@ export class Slabs {
     this.usedBytes -= capacity;
     if (this.#hand < segment.used) return false;
     this.queue.shift();
-    this.#hand = segment.used = 0;
+    this.#hand = 0;
+    segment.used = 0;
     this.#byNumber[segment.number] = undefined;
     this.#freeNumbers.push(segment.number);
     const isSpare = segment.bytes.length === SEGMENT_BYTES && this.#spares.length < SPARES_MAX;
@@ -108,7 +109,8 @@ export class Slabs {
   #addSegment(buffer: ArrayBuffer): Segment {
     const number = this.#freeNumbers.pop() ?? this.#byNumber.length;
     assert(number < SEGMENTS_MAX, "the cache has an address for each record");
-    const segment = this.#byNumber[number] = new Segment(buffer, number, this.#onAllocate);
+    const segment = new Segment(buffer, number, this.#onAllocate);
+    this.#byNumber[number] = segment;
     this.queue.push(segment);
     return segment;
   }

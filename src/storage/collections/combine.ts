@@ -53,7 +53,7 @@ export function combine(
   const result = new MemberBatch();
   const evaluation = new Evaluation(inputs, rule, limit, result);
   if (combination === "union") evaluation.unite();
-  else if (inputs.length > 0) evaluation.filterFirst(combination === "inter");
+  else if (inputs.length > 0) evaluation.filterFirst(/* isInter */ combination === "inter");
   return result;
 }
 
@@ -66,7 +66,7 @@ export function countCombined(
   const ordered = combination === "union" ? inputs.toSorted((a, b) => a.size - b.size) : inputs;
   const evaluation = new Evaluation(ordered, NO_SCORES, limit, undefined);
   if (combination === "union") evaluation.unite();
-  else evaluation.filterFirst(combination === "inter");
+  else evaluation.filterFirst(/* isInter */ combination === "inter");
   return evaluation.count;
 }
 

@@ -87,8 +87,8 @@ export class PagedHash extends NamedCollection implements HashOperations {
     if (oldExpiryMs !== NO_EXPIRY) this.delete(BY_EXPIRY, oldExpiryMs, entryName);
     if (expireAtMs === NO_EXPIRY) this.delete(FIELD_EXPIRIES, keyOfName(name), name);
     else {
-      this.put(FIELD_EXPIRIES, keyOfName(name), name, 0, expireAtMs);
-      this.put(BY_EXPIRY, expireAtMs, entryName, 0, "");
+      this.put(FIELD_EXPIRIES, keyOfName(name), name, /* tag */ 0, expireAtMs);
+      this.put(BY_EXPIRY, expireAtMs, entryName, /* tag */ 0, "");
     }
     const first = this.walkFrom(BY_EXPIRY);
     const nextExpiryMs = first.next() ? first.key : NO_EXPIRY;

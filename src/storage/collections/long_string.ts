@@ -113,8 +113,8 @@ export class PagedString extends PagedValue {
     const exists = this.seekToEdit(STRING_PARTS, number, "");
     const oldBytes = exists ? cursor.leaf.valueLength(cursor.index) : 0;
     const stored = storedPart(part);
-    if (stored !== "") cursor.put(0, stored);
-    else if (exists) cursor.remove(1);
+    if (stored !== "") cursor.put(/* tag */ 0, stored);
+    else if (exists) cursor.remove(/* count */ 1);
     this.work.step();
     return stored.length - oldBytes;
   }

@@ -101,7 +101,8 @@ export class Keyspace implements ValueHost, CachedKeys {
   #lastMoves = 0;
 
   constructor(context: KeyspaceContext, row: Readonly<StoredDatabase>, space: number) {
-    const { cache, tables, ledger } = this.context = context;
+    this.context = context;
+    const { cache, tables, ledger } = context;
     this.#cache = cache;
     this.uncachedUseS = cache.nowS;
     this.slot = row.slot;
@@ -280,7 +281,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     record.encoding = encoding;
     record.version = 0;
     setDetails(record, { ...NO_DETAILS, owner: ++this.context.ledger.version });
-    clearPage(record, 0);
+    clearPage(record, /* level */ 0);
     if (type === TIME_SERIES) this.labelsChanged(key);
     this.dataBytes += KEY_BYTES + key.length;
     this.context.work.memory.keepKey(this.db, key, 0);
@@ -306,7 +307,7 @@ export class Keyspace implements ValueHost, CachedKeys {
       this.residentKeys++;
     } else {
       if (wasDirty) queuedAtMs = record.dueAtMs;
-      this.#release(record, true);
+      this.#release(record, /* purgesPages */ true);
     }
     record.valueLength = 0;
     record.flags &= STORED;

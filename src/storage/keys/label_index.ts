@@ -9,6 +9,7 @@ import { type Label, PagedSeries, TIME_SERIES } from "../time_series/series.ts";
 const BY_KEY = 0;
 /** The section with an entry for each label of each key: see `prefixOf`. */
 const BY_LABEL = 1;
+const REBUILD_PAGE_KEYS = 1024;
 
 /**
  * Finds the time series of a database by label. Each database with labels has a tree, which is
@@ -60,7 +61,11 @@ export class LabelIndex {
     this.dropTree(db);
     const keyspace = this.#keyspaces().get(db);
     for (let before = Infinity; before > 0;) {
-      const page = keyspace.pages.newestFirst({ before, count: 1024, gapsMax: Infinity });
+      const page = keyspace.pages.newestFirst({
+        before,
+        count: REBUILD_PAGE_KEYS,
+        gapsMax: Infinity,
+      });
       for (const { key, type } of page.found) if (type === TIME_SERIES) this.changed(keyspace, key);
       before = page.next;
     }

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type SlotRange, SLOTS } from "../../base/slots.ts";
+import { spliceAll } from "../../base/arrays.ts";
 
 /** The cluster id of a shard's Raft group. */
 export type ShardId = string;
@@ -221,8 +222,8 @@ export function withClaims(
           [end + 1, to, oldOwner, oldEpoch],
         ];
         newRuns ??= [...runs];
-        newRuns.splice(at, 1);
-        for (const part of parts.reverse()) if (part[0] <= part[1]) newRuns.splice(at, 0, part);
+        const nonEmptyParts = parts.filter(([partFirst, partLast]) => partFirst <= partLast);
+        spliceAll(newRuns, at, /* count */ 1, nonEmptyParts);
       }
       slot = end + 1;
     }

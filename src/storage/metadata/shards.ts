@@ -87,7 +87,8 @@ export class ShardTable {
   /** Adopts a state, and recomputes the fields that are derived from it. */
   #adoptState(state: ShardState): void {
     const wasOutside = this.isOutside;
-    const { self, roster, moves, hidden } = this.state = state;
+    this.state = state;
+    const { self, roster, moves, hidden } = state;
     this.isSharded = self !== "" && (roster.shards.length > 1 || !isInRoster(state, self));
     this.hasHidden = hidden.length > 0;
     this.pausedMove = moves.find(({ phase }) => phase === "paused");
@@ -103,7 +104,7 @@ export class ShardTable {
   /** The owner of a slot. Call this only while `isSharded`. */
   ownerOf(slot: number): ShardId {
     const { runs } = this.state;
-    return runs[runIndexOf(runs, slot)][2];
+    return runs[runIndexOf(runs, slot)][2]; // A run is [first, last, owner, epoch].
   }
 
   owns(slot: number): boolean {

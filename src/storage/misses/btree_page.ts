@@ -15,7 +15,8 @@ const INNER_HEADER_BYTES = 12;
 const POINTER_BYTES = 4;
 /** The sizes of the values with the serial types up to 11. */
 const VALUE_BYTES: readonly number[] = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
-/** The serial type of a float. */
+/** The serial types of NULL and of a float. */
+const NULL = 0;
 const REAL = 7;
 /** The lowest serial type of a BLOB. From here on, even types are BLOBs and odd types are texts. */
 const FIRST_BLOB = 12;
@@ -115,7 +116,7 @@ export class BtreePage {
     for (let i = 0; i < column; i++) valueAt += sizeOf(Number(this.#readVarint()));
     const type = Number(this.#readVarint());
     const end = valueAt + sizeOf(type);
-    if (type === 0 || !(end <= this.#localEnd)) return null;
+    if (type === NULL || !(end <= this.#localEnd)) return null;
     if (type < FIRST_BLOB) return this.#readNumber(type, valueAt);
     const bytes = this.bytes.slice(valueAt, end);
     return type % 2 === 0 ? bytes : fromUint8Array(bytes);
@@ -138,7 +139,9 @@ export class BtreePage {
   #openCell(cell: number): void {
     const { isLeaf, isTable, bytes: { length } } = this;
     this.#at = this.#cellAt(cell) + (isLeaf ? 0 : POINTER_BYTES);
-    const bytes = this.#recordBytes = isTable && !isLeaf ? 0 : Number(this.#readVarint());
+    const hasRecord = isLeaf || !isTable;
+    const bytes = hasRecord ? Number(this.#readVarint()) : 0;
+    this.#recordBytes = bytes;
     if (isTable) this.#rowId = this.#readVarint();
     // SQLite's formulas for the part of a record that stays on the page (section 1.6: X, M and K).
     const localMax = isTable ? length - 35 : ((length - 12) * 64 / 255 | 0) - 23;
@@ -180,7 +183,7 @@ export class BtreePage {
   /** SQLite sorts NULL first, then numbers, texts and BLOBs. */
   #compareValue(type: number, at: number, value: SeekValue): number {
     const isNumber = typeof value === "number" || typeof value === "bigint";
-    if (type === 0 || (type < FIRST_BLOB && !isNumber)) return -1;
+    if (type === NULL || (type < FIRST_BLOB && !isNumber)) return -1;
     if (isNumber) return type < FIRST_BLOB ? compareNumbers(this.#readNumber(type, at), value) : 1;
     const isText = typeof value === "string";
     if (isText !== (type % 2 === 1)) return isText ? 1 : -1;

@@ -27,7 +27,7 @@ export class SnapshotStore {
     disk.makeDirectory(directory);
     const infos = completeSnapshots(disk, directory);
     this.#current = infos.find(({ index, term }) => index === log?.index && term === log.term) ??
-      infos.sort(byPosition)[infos.length - 1];
+      infos.sort(byPosition).at(-1);
     this.#removeOthers();
   }
 

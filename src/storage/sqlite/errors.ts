@@ -59,6 +59,7 @@ const PRIMARY_CODE = new RegExp(`^(${Object.values(CODE_NAMES).join("|")})(_|$)`
 const GROWTH_CODES: ReadonlySet<unknown> = new Set([
   "SQLITE_IOERR_WRITE",
   "SQLITE_IOERR_SHMSIZE",
+  // The same codes as numbers, as node:sqlite gives them.
   778,
   4874,
 ]);
@@ -71,6 +72,7 @@ const DAMAGE_CODES: ReadonlySet<unknown> = new Set([
   "SQLITE_IOERR_READ",
   "SQLITE_IOERR_SHORT_READ",
   "SQLITE_IOERR_CORRUPTFS",
+  // The same codes as numbers.
   266,
   522,
   8458,

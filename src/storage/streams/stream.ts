@@ -221,7 +221,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
     decoded.lastNode = node.bytes <= DECODED_NODE_BYTES_MAX ? node : undefined;
     // The first node has changed only if it holds all entries.
     if (node.live > root.size) decoded.firstLive = undefined;
-    this.changed(1, this.#putEntry(entry, packed));
+    this.changed(/* elements */ 1, this.#putEntry(entry, packed));
   }
 
   /** Returns an entry as JSON, which takes up to six times its size. Throws TooMuchMemory. */

@@ -129,16 +129,17 @@ export class PagedVectorSet extends PagedValue {
   /** Adds an element or replaces its vector. Returns whether it is new. */
   set(name: Bytes, { direction, norm, range }: SetVector): boolean {
     const oldId = this.idOf(name);
-    const id = oldId || ++this.edit().lastInsertion;
+    const isNew = oldId === 0;
+    const id = isNew ? ++this.edit().lastInsertion : oldId;
     const bytes = sizeOf(name, direction.length);
     this.work.spend(ELEMENT_UNITS + direction.length / 8);
     this.work.memory.keep(ITEM_BYTES + bytes);
-    if (oldId === 0) this.put(NAMES, 0, name, id, "");
+    if (isNew) this.put(NAMES, 0, name, id, "");
     this.put(ELEMENTS, 0, idName(id), 0, packNumbers([norm, range]) + name);
     this.put(VECTORS, 0, idName(id), id, encodeVector(direction));
     this.#setCode(id, direction.length, direction);
-    this.changed(oldId === 0 ? 1 : 0, oldId === 0 ? bytes : 0);
-    return oldId === 0;
+    this.changed(/* elements */ isNew ? 1 : 0, isNew ? bytes : 0);
+    return isNew;
   }
 
   /**
@@ -151,7 +152,7 @@ export class PagedVectorSet extends PagedValue {
     this.put(NAMES, 0, name, this.idOf(name), attribute);
     const added = Number(attribute !== "") - Number(oldAttribute !== "");
     if (added !== 0) this.create(this.header(), this.header().attributes + added);
-    this.changed(0, attribute.length - oldAttribute.length);
+    this.changed(/* elements */ 0, attribute.length - oldAttribute.length);
     return true;
   }
 
@@ -165,7 +166,7 @@ export class PagedVectorSet extends PagedValue {
     for (const section of [ELEMENTS, VECTORS]) this.delete(section, 0, idName(id));
     const { dimensions } = this.header();
     this.#setCode(id, dimensions);
-    this.changed(-1, -sizeOf(name, dimensions));
+    this.changed(/* elements */ -1, -sizeOf(name, dimensions));
     return true;
   }
 

@@ -151,7 +151,8 @@ class ValueDigest {
       const section = leaf.section(at);
       const value = leaf.value(at);
       if (type === "ReJSON-RL") {
-        (section === JSON_TEXT ? this.#text : this.#changes).push(value);
+        if (section === JSON_TEXT) this.#text.push(value);
+        else this.#changes.push(value);
         continue;
       }
       const mayHaveGroupOrConsumerKey = type === "stream" && section < NODES;

@@ -45,7 +45,7 @@ export class WorkerLogWriter implements LogWriter {
   onIdle: (() => void) | undefined;
   readonly #idleTimer: IdleTimer;
   /** Resolves when all workers that were stopped for being idle have closed the file. */
-  #idleClosed = Promise.resolve();
+  #idleWorkersClosed = Promise.resolve();
   readonly #data: Omit<LogWorkerData, "rows">;
   readonly #outcome = new WorkerOutcome();
   #worker: Worker | undefined;
@@ -105,7 +105,7 @@ export class WorkerLogWriter implements LogWriter {
 
   async close(): Promise<void> {
     this.#idleTimer.stop();
-    await this.#idleClosed;
+    await this.#idleWorkersClosed;
     await this.#closeWorker();
   }
 
@@ -113,7 +113,7 @@ export class WorkerLogWriter implements LogWriter {
     if (this.#outcome.doneCount !== this.#sentJobs) return this.#idleTimer.recordUse();
     const closed = this.#closeWorker();
     this.#memory = undefined;
-    this.#idleClosed = this.#idleClosed.then(() => closed);
+    this.#idleWorkersClosed = this.#idleWorkersClosed.then(() => closed);
     this.onIdle?.();
     // The caller may have missed the end of the last job, and a stopped worker reports nothing.
     this.onDone();
