@@ -17,6 +17,7 @@ const DOUBLE = 2;
 const SHORT_STRING = 3;
 /** The length of the longest string that Redis keeps inside a pointer. */
 const SHORT_BYTES_MAX = 7;
+const DOUBLE_TEXT_BYTES_MAX = 32;
 /** The bound on the magnitude of integers that Redis keeps inside a pointer. */
 const INTEGER_LIMIT = 2n ** 61n;
 
@@ -37,7 +38,7 @@ function doubleText(value: number): Bytes {
  * text, and its two lowest bits must be zero.
  */
 export function inlineDouble(text: Bytes): number | undefined {
-  if (text.length > 32 || !/^-?\d+\.\d+$/.test(text)) return undefined;
+  if (text.length > DOUBLE_TEXT_BYTES_MAX || !/^-?\d+\.\d+$/.test(text)) return undefined;
   const value = Number(text);
   const hasFreeTagBits = writeDouble(value).charCodeAt(0) % 4 === 0;
   return hasFreeTagBits && doubleText(value) === text ? value : undefined;
@@ -54,6 +55,7 @@ function writeElement(text: Bytes): Bytes {
 }
 
 export function* writeRdb({ count, insertedAt, elements }: ArrayContents): Generator<Bytes> {
+  // The cursor is a flag, and its index if it has one.
   const cursor = insertedAt === undefined ? [0] : [1, insertedAt];
   yield [count, ...cursor].map(writeLength).join("");
   for (const [index, text] of elements()) yield writeLength(index) + writeElement(text);

@@ -19,7 +19,7 @@ export function legacyBitcount(context: DataContext, argv: readonly Bytes[], run
   if (error === undefined) return run(context, argv);
   const [start = 0, end = 0] = argv.slice(2, 4).map(parseOffset);
   const isReversed = argv.length === 5 && end < start && start < 0;
-  return replyByType(context, argv[1], 0, isReversed ? 0 : error);
+  return replyByType(context, argv[1], { ifMissing: 0, ifString: isReversed ? 0 : error });
 }
 
 /** The legacy BITPOS checks the key before the range. */
@@ -27,10 +27,14 @@ export function legacyBitpos(context: DataContext, argv: readonly Bytes[], run: 
   const bit = parseOffset(argv[2]);
   const error = bit === 0 || bit === 1 ? positionRangeError(argv) : undefined;
   if (error === undefined) return run(context, argv);
-  return replyByType(context, argv[1], bit === 1 ? -1 : 0, error);
+  return replyByType(context, argv[1], { ifMissing: bit === 1 ? -1 : 0, ifString: error });
 }
 
-function replyByType(context: DataContext, key: Bytes, ifMissing: Reply, ifString: Reply): Reply {
+function replyByType(
+  context: DataContext,
+  key: Bytes,
+  { ifMissing, ifString }: { readonly ifMissing: Reply; readonly ifString: Reply },
+): Reply {
   const record = context.find(key);
   if (record === undefined) return ifMissing;
   return record.type === "string" ? ifString : WRONG_TYPE;

@@ -110,6 +110,7 @@ export const bloomType: ModuleType<typeof BLOOM_TYPE, BloomContents> = {
     let start = 0;
     for (const [index, { bytes }] of header.filters.entries()) {
       for (const [offset, chunk] of usedChunks(bits(index), bytesMax, start)) {
+        // The iterator of a chunk is the offset of its end, plus 1 for the header.
         yield { command: ["BF.LOADCHUNK", key, String(offset + chunk.length + 1), chunk] };
       }
       start += bytes;

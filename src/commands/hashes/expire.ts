@@ -125,7 +125,8 @@ function hexpire(unit: ExpiryUnit, command: string) {
     const replies = fields.map((name) => {
       const field = findField(context, hash, name);
       if (field === undefined) return FIELD_ABSENT;
-      const [current, next] = [field.expireAtMs, expireAtMs].map((at) => context.wallTimeOf(at));
+      const current = context.wallTimeOf(field.expireAtMs);
+      const next = context.wallTimeOf(expireAtMs);
       if (condition !== undefined && !isMet(condition, current, next)) return CONDITION_FAILED;
       return setExpiry(context, hash, name, field, expireAtMs);
     });

@@ -201,7 +201,10 @@ function readCbor(reader: Reader, budget: MemoryBudget, depth: number): JsonValu
   const literal = LITERALS.get(first);
   if (literal !== undefined) return literal;
   const float = BIG_ENDIAN_FLOATS.get(first);
-  if (float !== undefined) return float.decode([...reader.take(float.bytes)].reverse().join(""))[0];
+  if (float !== undefined) {
+    const littleEndian = [...reader.take(float.bytes)].reverse().join("");
+    return float.decode(littleEndian)[0];
+  }
   const argument = argumentOf(reader, first);
   switch (first >> 5) {
     case MAJOR.unsigned:

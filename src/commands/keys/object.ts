@@ -116,6 +116,7 @@ const COLLECTION_BYTES = 72;
 const COMPACT_ELEMENT_BYTES = 11;
 /** The overhead for each element in a hash table or skip list. */
 const ELEMENT_BYTES = 64;
+const NUMBER_BYTES = 8;
 
 /** Redis's approximate memory for a collection, from its first `samples` elements; 0: all. */
 function memoryEstimate(
@@ -128,7 +129,7 @@ function memoryEstimate(
     let bytes = 0;
     let count = 0;
     for (const element of elements) {
-      for (const part of element) bytes += typeof part === "string" ? part.length : 8;
+      for (const part of element) bytes += typeof part === "string" ? part.length : NUMBER_BYTES;
       if (++count === samples) break;
     }
     const isTable = ["hashtable", "skiplist"].includes(encodingOf(context, key, record));

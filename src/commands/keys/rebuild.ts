@@ -214,9 +214,12 @@ function addElements(context: DataContext, key: Bytes, data: Bytes): Reply {
   const storedEndId = last && stream.nodeOf(last)!.lastId;
   // The nodes must follow the stored ones and stay within the stream's counters, and the groups and
   // their consumers must exist.
-  const fits = part.nodes.every((node) => !storedEndId || compareIds(node, storedEndId) > 0) &&
-    part.nodes.every((node) => node.live > 0 && compareIds(node.lastId, lastId) <= 0) &&
-    length + part.entries.length <= entriesAdded &&
+  const followsStored = part.nodes.every((node) =>
+    !storedEndId || compareIds(node, storedEndId) > 0
+  );
+  const isWithinCounters = length + part.entries.length <= entriesAdded &&
+    part.nodes.every((node) => node.live > 0 && compareIds(node.lastId, lastId) <= 0);
+  const fits = followsStored && isWithinCounters &&
     groups.every(({ name, consumers }) =>
       consumers.every((consumer) => stream.group(name)?.consumer(consumer.name)) &&
       stream.group(name)

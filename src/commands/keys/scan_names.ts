@@ -33,7 +33,7 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   const delimiterAt = rest.findIndex((arg, i) => i % 2 === 0 && optionName(arg) === "delimiter");
   const [, delimiter] = delimiterAt < 0 ? [] : rest.splice(delimiterAt, 2);
   if (delimiterAt >= 0 && !delimiter) return SYNTAX_ERROR;
-  const options = parseScanOptions(rest, 0, "keys");
+  const options = parseScanOptions(rest, /* start */ 0, "keys");
   if (options instanceof ErrorReply) return options;
   const { pattern = "*", type, withTypes } = options;
   if (withTypes) return SYNTAX_ERROR;

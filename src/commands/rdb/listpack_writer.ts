@@ -20,6 +20,7 @@ const HEADER_BYTES = 6;
 const FRAME_BYTES = 16;
 /** The buffer size that a writer retains between listpacks. */
 const KEPT_BYTES = 16 * 1024;
+const LITTLE_ENDIAN = true;
 const MINUS = 45;
 const NINE = 57;
 /** The length of "-9223372036854775808". */
@@ -61,21 +62,21 @@ class ListpackWriter {
     }
     for (let size = 2, limit = 2 ** 15; size <= 4; size++, limit *= 256) {
       if (number < -limit || number >= limit) continue;
-      // 0xf1 stands for two bytes.
+      // 0xf1, 0xf2 and 0xf3 stand for 2, 3 and 4 bytes. What follows overwrites the unused bytes.
       out.setUint8(at, 0xef + size);
-      out.setInt32(at + 1, number, true);
+      out.setInt32(at + 1, number, LITTLE_ENDIAN);
       return this.#endElement(at + 1 + size);
     }
     out.setUint8(at, 0xf4);
-    out.setBigInt64(at + 1, BigInt(value), true);
+    out.setBigInt64(at + 1, BigInt(value), LITTLE_ENDIAN);
     this.#endElement(at + 9);
   }
 
   /** Returns the listpack, and begins the next one. */
   finish(): Bytes {
     const size = this.#at + 1;
-    this.#view.setUint32(0, size, true);
-    this.#view.setUint16(4, Math.min(this.#count, COUNT_UNKNOWN), true);
+    this.#view.setUint32(0, size, LITTLE_ENDIAN);
+    this.#view.setUint16(4, Math.min(this.#count, COUNT_UNKNOWN), LITTLE_ENDIAN);
     this.#buffer[this.#at] = LISTPACK_END;
     const packed = sliceBytes(this.#buffer, 0, size);
     this.clear();
@@ -102,7 +103,7 @@ class ListpackWriter {
       return at + 2;
     }
     this.#buffer[at] = 0xf0;
-    this.#view.setUint32(at + 1, length, true);
+    this.#view.setUint32(at + 1, length, LITTLE_ENDIAN);
     return at + 5;
   }
 

@@ -90,10 +90,7 @@ function infoReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Re
 /** Memoizes replies, because a request may repeat a name any number of times. */
 function memoized(make: (command: Command) => Reply): (command: Command) => Reply {
   const replies = new Map<Command, Reply>();
-  return (command) => {
-    if (!replies.has(command)) replies.set(command, make(command));
-    return replies.get(command)!;
-  };
+  return (command) => replies.getOrInsertComputed(command, make);
 }
 
 function infoRow(metadata: Metadata, command: Command): Reply {

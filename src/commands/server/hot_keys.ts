@@ -64,7 +64,8 @@ function parseOptions(argv: readonly Bytes[]): HotKeysOptions | ErrorReply {
 function get({ node }: LocalContext): Reply {
   const report = node.hotKeys.report();
   if (report === undefined) return null;
-  const [hasCpu, hasNet] = (["cpu", "net"] as const).map((name) => report.metrics.includes(name));
+  const hasCpu = report.metrics.includes("cpu");
+  const hasNet = report.metrics.includes("net");
   const fields: (readonly [Reply, Reply])[] = [
     ["tracking-active", report.isActive ? 1 : 0],
     ["sample-ratio", report.ratio],

@@ -95,8 +95,9 @@ export function* membersByString(
   range: StringRange,
   { offset, limit, reverse }: { offset: number; limit: number; reverse: boolean },
 ): Iterable<Run> {
-  const first = offset < 0 ? -1 : firstInRange(zset, range, reverse);
-  if (first < 0) return;
+  if (offset < 0) return;
+  const first = firstInRange(zset, range, reverse);
+  if (first === undefined) return;
   const runs = reverse
     ? zset.rangeRuns(0, first - offset, /* reverse */ true)
     : zset.rangeRuns(first + offset, zset.size - 1);
@@ -139,24 +140,28 @@ export function countByString(
   return Math.max(0, countBefore(zset, range.max, !range.max.exclusive) - start);
 }
 
-/** The rank of the first (`reverse`: last) member in the range; -1 when there is none. */
-function firstInRange(zset: SortedSetOperations, range: StringRange, reverse: boolean): number {
+/** The rank of the first (`reverse`: last) member in the range, if there is one. */
+function firstInRange(
+  zset: SortedSetOperations,
+  range: StringRange,
+  reverse: boolean,
+): number | undefined {
   if (zset.size > LINEAR_SEARCH_MAX) {
     const start = countBefore(zset, range.min, range.min.exclusive);
     const stop = countBefore(zset, range.max, !range.max.exclusive) - 1;
-    if (start > stop) return -1;
+    if (start > stop) return undefined;
     return reverse ? stop : start;
   }
-  if (isEmpty(range) || zset.size === 0) return -1;
+  if (isEmpty(range) || zset.size === 0) return undefined;
   const members = Array.from(zset.range(0, zset.size - 1), ({ name }) => ({
     isBelow: isBelowMin(compareTexts(name, range.min.text), range.min),
     isAbove: isAboveMax(compareTexts(name, range.max.text), range.max),
   }));
-  if (members[members.length - 1].isBelow || members[0].isAbove) return -1;
+  if (members[members.length - 1].isBelow || members[0].isAbove) return undefined;
   const rank = reverse
     ? members.findLastIndex(({ isAbove }) => !isAbove)
     : members.findIndex(({ isBelow }) => !isBelow);
-  return members[rank].isBelow || members[rank].isAbove ? -1 : rank;
+  return members[rank].isBelow || members[rank].isAbove ? undefined : rank;
 }
 
 function isEmpty({ min, max }: StringRange): boolean {

@@ -24,7 +24,7 @@ export function numberOrZero(value: number): number {
 
 /** Sorts the sources by size, as Redis does. The order affects the rounding of sums. */
 export function sortedBySize(sources: readonly Source[]): Source[] {
-  return [...sources].sort((a, b) => a.input.size - b.input.size);
+  return sources.toSorted((a, b) => a.input.size - b.input.size);
 }
 
 /** Whether a ZUNIONSTORE or ZINTERSTORE request has AGGREGATE COUNT. */

@@ -15,7 +15,9 @@ export function storeSortedSet(
   event: string,
 ): number {
   const batch = new MemberBatch();
-  for (const { name, score } of members) batch.addText(name, batch.length + 1, score);
+  for (const { name, score } of members) {
+    batch.addText(name, /* insertion */ batch.length + 1, score);
+  }
   return storeMembers(context, { key, type: "zset", event }, batch);
 }
 

@@ -30,6 +30,8 @@ import {
 /** The default of the option M, the number of links of a node in Redis's HNSW graph. */
 const LINKS_DEFAULT = 16;
 const FALSE = new BooleanReply(false);
+/** A bound of VRANGE is `-`, `+`, `[name` or `(name`. */
+const RANGE_BOUND = /^([-+]$|[[(])/;
 
 /** VADD key [REDUCE dim] FP32 blob | VALUES count value … element [option …] */
 function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -100,8 +102,9 @@ function onSet(
 }
 
 /** VEMB key element [RAW] */
-function vemb(set: PagedVectorSet, [, , name, option, rest]: readonly Bytes[]): Reply {
-  if (rest !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") return err("invalid option");
+function vemb(set: PagedVectorSet, [, , name, option, extraArg]: readonly Bytes[]): Reply {
+  const isUnknownOption = option !== undefined && option.toUpperCase() !== "RAW";
+  if (isUnknownOption || extraArg !== undefined) return err("invalid option");
   const id = set.idOf(name);
   if (id === 0) return null;
   const header = set.header();
@@ -160,8 +163,8 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 5) return err("wrong number of arguments for 'VRANGE' command");
   const count = parseInt64(countText);
   if (count === undefined) return err("invalid COUNT value");
-  if (!/^([-+]$|[[(])/.test(start)) return err("invalid start range format");
-  if (!/^([-+]$|[[(])/.test(end)) return err("invalid end range format");
+  if (!RANGE_BOUND.test(start)) return err("invalid start range format");
+  if (!RANGE_BOUND.test(end)) return err("invalid end range format");
   if (start === "+" || end === "-") {
     return err("'-' can only be used as first argument, '+' only as second");
   }

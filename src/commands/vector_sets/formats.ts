@@ -29,6 +29,7 @@ export interface VectorSetContents {
  * version that Redis rejects. It also omits the matrix of a projection.
  */
 export const RDB_VERSION = 1000;
+const REDIS_RDB_VERSION = 0;
 
 const HAS_PROJECTION = 1;
 const HAS_ATTRIBUTES = 2;
@@ -53,7 +54,10 @@ export function* writeRdb({ header, size, elements }: VectorSetContents): Iterab
 }
 
 export function readRdb(reader: Reader, version: number): VectorSetContents {
-  const [dimensions, size, settings, flags] = [0, 1, 2, 3].map(() => readUnsignedField(reader));
+  const dimensions = readUnsignedField(reader);
+  const size = readUnsignedField(reader);
+  const settings = readUnsignedField(reader);
+  const flags = readUnsignedField(reader);
   const inputDimensions = flags & HAS_PROJECTION ? readUnsignedField(reader) : 0;
   const header = {
     dimensions,
@@ -61,12 +65,15 @@ export function readRdb(reader: Reader, version: number): VectorSetContents {
     links: settings >> 8 & 0xffff,
     inputDimensions,
   };
-  const isValid = (version === 0 || version === RDB_VERSION) && size > 0 && dimensions > 0 &&
+  const isValid = (version === REDIS_RDB_VERSION || version === RDB_VERSION) && size > 0 &&
+    dimensions > 0 &&
     Math.max(dimensions, inputDimensions) <= DIMENSIONS_MAX &&
     dimensions * inputDimensions <= PROJECTION_SIZE_MAX &&
     header.quantization < QUANTIZATION_NAMES.length;
   if (!isValid) throw new BadDump();
-  if (flags & HAS_PROJECTION && version === 0) checkProjection(readStringField(reader), header);
+  if (flags & HAS_PROJECTION && version === REDIS_RDB_VERSION) {
+    checkProjection(readStringField(reader), header);
+  }
   const stored = new Map<Bytes, { raw: Bytes; norm: number; range: number; attribute: Bytes }>();
   while (stored.size < size) {
     const name = readStringField(reader);

@@ -30,9 +30,12 @@ function treeOf(matches: readonly Match[], repeats?: Map<number, number>): Branc
 function stepsInRemovalOrder(branch: Branch): (Bytes | number)[] {
   return [...branch.children?.keys() ?? []].sort((a, b) => {
     if (typeof a === "number") return (b as number) - a;
-    const [x, y] = [indexOf(a), indexOf(b as Bytes)];
-    if (x !== undefined && y !== undefined) return y - x;
-    if (x !== undefined || y !== undefined) return x === undefined ? -1 : 1;
+    const indexA = indexOf(a);
+    const indexB = indexOf(b as Bytes);
+    if (indexA !== undefined && indexB !== undefined) return indexB - indexA;
+    // Other names precede those that are numbers.
+    if (indexA !== undefined) return 1;
+    if (indexB !== undefined) return -1;
     return a < b ? -1 : 1;
   });
 }

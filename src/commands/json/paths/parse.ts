@@ -20,6 +20,13 @@ const INTEGER = /-?\d+/y;
 const CODE_UNIT = /u[0-9a-fA-F]{4}/y;
 const SURROGATE_PAIR = /u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}/y;
 const COMPARISON = /==|!=|<=|>=|=~|<|>/y;
+const CONTROL_ESCAPES: Readonly<Record<string, Bytes>> = {
+  n: "\n",
+  r: "\r",
+  t: "\t",
+  b: "\b",
+  f: "\f",
+};
 /** The nesting limit of a filter, so that parsing cannot exhaust the stack. */
 const CONDITION_DEPTH_MAX = 64;
 
@@ -136,8 +143,8 @@ class PathParser {
       const units = escape.split("\\").map((unit) => parseInt(unit.slice(1), 16));
       return utf8Encode(units.map((unit) => String.fromCharCode(unit)).join(""));
     }
-    return { n: "\n", r: "\r", t: "\t", b: "\b", f: "\f" }[char] ?? char ??
-      this.#fail("a character");
+    if (char === undefined) this.#fail("a character");
+    return CONTROL_ESCAPES[char] ?? char;
   }
 
   #or(): Condition {

@@ -16,6 +16,8 @@ export interface Accumulator {
 
 /** The largest size of RANDOM_SAMPLE. */
 const SAMPLE_MAX = 1000;
+/** The memory that is counted for a distinct value, besides the value itself. */
+const MAP_ENTRY_BYTES = 32;
 
 /** Parses the arguments of a reducer. `takeProperty` takes the name of a property from them. */
 export function parseReducer(
@@ -46,11 +48,11 @@ function reducerOf(
       return () => folding(property, -Infinity, Math.max);
     case "AVG":
     case "STDDEV":
-      return () => meanOrDeviation(property, name === "AVG");
+      return () => meanOrDeviation(property, /* isMean */ name === "AVG");
     case "COUNT_DISTINCT":
     case "COUNT_DISTINCTISH":
     case "TOLIST":
-      return () => distinct(property, name === "TOLIST");
+      return () => distinct(property, /* isList */ name === "TOLIST");
     case "QUANTILE": {
       const fraction = args.number(name, 0, 1);
       // The optional resolution is ignored, because the quantile is exact.
@@ -135,7 +137,7 @@ function distinct(property: Bytes, isList: boolean): Accumulator {
       for (const item of typeof value === "object" ? value : [value]) {
         items.set(identityOf(item), item);
       }
-      return items.size > size ? 32 + bytesOf(value) : 0;
+      return items.size > size ? MAP_ENTRY_BYTES + bytesOf(value) : 0;
     },
     result: () => isList ? [...items.values()] : items.size,
   };
@@ -179,7 +181,8 @@ function sample(property: Bytes, size: number): Accumulator {
     add(row) {
       const value = row.get(property) ?? null;
       if (value === null) return 0;
-      const at = ++valueCount <= size ? valueCount - 1 : prng.below(valueCount);
+      valueCount++;
+      const at = valueCount <= size ? valueCount - 1 : prng.below(valueCount);
       if (at >= size) return 0;
       const replacedBytes = at < values.length ? bytesOf(values[at]) : 0;
       values[at] = value;

@@ -32,7 +32,7 @@ export class TopItems<T extends { readonly id: number }> {
     let low = 0;
     let high = items.length;
     while (low < high) {
-      const middle = low + high >> 1;
+      const middle = (low + high) >> 1;
       if (this.#compare(items[middle], item) > 0) high = middle;
       else low = middle + 1;
     }

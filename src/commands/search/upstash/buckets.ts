@@ -21,8 +21,15 @@ import { numberReply } from "./read.ts";
 import { NUMBER_TYPES, SCALAR_TYPES } from "./schema.ts";
 
 const RANGES_MAX = 1024;
+const TERMS_DEFAULT = 10;
 const ORDERED_TYPES = [...NUMBER_TYPES, "DATE"];
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
+const UNIT_MS: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
 
 type Entries = (readonly [Bytes, Reply])[];
 
@@ -94,7 +101,7 @@ function valueEntries({ field: { valueType } }: Operand, name: Bytes, value: Sca
 function terms(operand: Operand, inner: readonly NamedAggregation[]): Aggregator {
   const { options, context } = operand.requireFieldType(SCALAR_TYPES);
   const valuesOf = operand.valuesWithMissing();
-  const size = options.integer("size", 1) ?? 10;
+  const size = options.integer("size", 1) ?? TERMS_DEFAULT;
   const countMin = options.integer("minDocCount", 1) ?? 1;
   // The counts are exact, so there is no accuracy to tune.
   options.integer("segmentSize", 1);
@@ -107,7 +114,8 @@ function terms(operand: Operand, inner: readonly NamedAggregation[]): Aggregator
   const [by, direction] = operand.order(["count", "key", ...metrics.map(({ name }) => name)]);
   const orderMetricIndex = inner.findIndex(({ name }) => name === by);
   const rankOf = (key: Scalar, { count, collectors }: Bucket) => {
-    if (by === "count" || by === "key") return by === "key" ? key : count;
+    if (by === "key") return key;
+    if (by === "count") return count;
     const value = collectors[orderMetricIndex].value!();
     // A bucket without a result comes last.
     return Number.isFinite(value) ? value : direction * Infinity;
@@ -259,7 +267,8 @@ function duration(options: JsonMembers, name: Bytes): number | undefined {
   if (found === null) {
     throw options.invalidError(name, 'a duration such as "30m", in ms, s, m, h or d');
   }
-  return Number(found[1]) * UNIT_MS[found[2]];
+  const [, amount, unit] = found;
+  return Number(amount) * UNIT_MS[unit];
 }
 
 function numberHistogram(operand: Operand, inner: readonly NamedAggregation[]): Aggregator {
