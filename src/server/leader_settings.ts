@@ -44,7 +44,8 @@ export class LeaderSettings {
   }
 
   roleChanged(isLeader: boolean): void {
-    this.#isLeader = this.#isDue = isLeader;
+    this.#isLeader = isLeader;
+    this.#isDue = isLeader;
     this.#proposed.clear();
   }
 
@@ -59,11 +60,8 @@ export class LeaderSettings {
   propose(): boolean {
     if (!this.#isDue) return true;
     const changes = this.#changes();
-    if (
-      changes.length > 0 && !this.#options.writes.proposeOwn([SETTINGS_NAME, ...changes.flat()])
-    ) {
-      return false;
-    }
+    const { writes } = this.#options;
+    if (changes.length > 0 && !writes.proposeOwn([SETTINGS_NAME, ...changes.flat()])) return false;
     for (const [name, value] of changes) this.#proposed.set(name, value);
     // An unapplied entry of an earlier leader may still change a value, so compare again later.
     this.#isDue = this.#options.isBehind();

@@ -112,6 +112,7 @@ export class AuditLog {
   ): void {
     const { name } = command;
     if (name === "idempotent") {
+      // IDEMPOTENT key ttl-ms command …
       const args = withoutWrappers(argv).slice(3);
       const inner = resolve(args);
       if (inner instanceof ErrorReply || inner.name === name) return;

@@ -35,7 +35,9 @@ export class RespConnection {
   constructor(address: RespAddress, events: RespConnectionEvents) {
     this.#events = events;
     const tls = "path" in address ? undefined : address.tls;
-    const socket = this.socket = this.#socket = dial(address);
+    const socket = dial(address);
+    this.socket = socket;
+    this.#socket = socket;
     this.#lookup = "path" in address ? undefined : waitForLookup(address.host);
     const enterState = (state: "handshake" | "open") => {
       if (this.#state === "closed" || this.#state === "open") return;

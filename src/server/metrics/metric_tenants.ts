@@ -34,7 +34,9 @@ export class TenantMetrics {
     this.#lastUsage = new Map();
     let freeLabels = LABELS_MAX - tenants.filter(({ name }) => earlierSeries.has(name)).length;
     for (const tenant of tenants) {
-      const label = earlierSeries.has(tenant.name) || freeLabels-- > 0 ? tenant.name : OTHERS_LABEL;
+      const hasLabel = earlierSeries.has(tenant.name);
+      const label = hasLabel || freeLabels > 0 ? tenant.name : OTHERS_LABEL;
+      if (!hasLabel) freeLabels--;
       const series = this.#series.get(label) ??
         { commands: 0, rejected: 0, ...earlierSeries.get(label), ...NO_GAUGES };
       const key = `${tenant.id} ${tenant.name}`;

@@ -133,8 +133,7 @@ export class LateKeys {
       : ops.scan(db, this.#cursor, KEYS_PER_PAGE);
     const late = page.keys.filter((key) => key.length <= BYTES_PER_ENTRY && isLate(ops, db, key));
     while (late.length > 0) {
-      let bytes = 0;
-      const fitting = late.filter((key) => (bytes += key.length) <= BYTES_PER_ENTRY);
+      const fitting = firstKeysWithin(late, BYTES_PER_ENTRY);
       if (!writes.proposeOwn([RETIME_NAME, String(db), ...fitting])) return false;
       late.splice(0, fitting.length);
     }
@@ -142,6 +141,18 @@ export class LateKeys {
     if (page.cursor === 0) this.#databases.pop();
     return true;
   }
+}
+
+/** The first keys whose names together have at most `bytesMax`. */
+function firstKeysWithin(keys: readonly Bytes[], bytesMax: number): Bytes[] {
+  const first: Bytes[] = [];
+  let bytes = 0;
+  for (const key of keys) {
+    bytes += key.length;
+    if (bytes > bytesMax) break;
+    first.push(key);
+  }
+  return first;
 }
 
 /** Whether a key, or a field of a hash, is due before its position in the expiry order. */

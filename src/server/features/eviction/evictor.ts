@@ -26,6 +26,8 @@ const STEP_MS_MAX = 2;
 const FREE_SHARE = 1 / 64;
 /** While writes wait for space, the free share doubles with each entry, up to this value. */
 const FREE_SHARE_MAX = 1 / 16;
+/** While no write waits, the free share shrinks by this factor with each entry. */
+const FREE_SHARE_DECAY = 0.9;
 /** The cap on the space that is kept free. */
 const FREE_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -124,7 +126,7 @@ export class Evictor {
     if (args.length === 0) return;
     this.#freeShare = this.#options.isAwaited()
       ? Math.min(FREE_SHARE_MAX, this.#freeShare * 2)
-      : Math.max(FREE_SHARE, this.#freeShare * 0.9);
+      : Math.max(FREE_SHARE, this.#freeShare * FREE_SHARE_DECAY);
     const inMemory = exceeded.every(({ tenant }) => levels.durabilityOf(tenant) === "memory");
     if (writes.proposeOwn([EVICT_NAME, ...args], inMemory)) {
       this.#lastEvictionIndex = raft.status().lastIndex;
@@ -183,7 +185,11 @@ export class Evictor {
     let keys = 0;
     for (const db of databases) keys += this.#limits.evictableKeyCount(db);
     let keysToSkip = Math.floor(this.#options.prng.next() * keys);
-    return databases.find((db) => (keysToSkip -= this.#limits.evictableKeyCount(db)) < 0);
+    for (const db of databases) {
+      keysToSkip -= this.#limits.evictableKeyCount(db);
+      if (keysToSkip < 0) return db;
+    }
+    return undefined;
   }
 
   #victimsOf(db: number): Victims {

@@ -24,8 +24,7 @@ export function keySizesSection(ops: RedisOperations, tenant: TenantId): InfoLin
   for (const db of ops.databases(tenant)) {
     const counts = new Map<KeyType, number[]>();
     for (const { type, size } of ops.usage.sizes(db, KEYS_MAX)) {
-      const bins = counts.get(type) ?? [];
-      counts.set(type, bins);
+      const bins = counts.getOrInsertComputed(type, () => []);
       const bin = size === 0 ? 0 : Math.floor(Math.log2(size)) + 1;
       bins[bin] = (bins[bin] ?? 0) + 1;
     }

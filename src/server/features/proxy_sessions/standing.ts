@@ -20,6 +20,8 @@ export type Standing =
   /** No node of the cluster can serve a proxy. */
   | "unsupported";
 
+const ROUNDED_TO_MS = 100;
+
 /** What a node reports to proxies. */
 export interface NodeStanding {
   readonly standing: Standing;
@@ -61,7 +63,7 @@ export function standingOf(
     isReplica: isReplica(configuration, nodeId),
     term: status.term,
     voters: configuration.voters.length,
-    electionTimeoutMs: 100 * Math.round(status.baseTimeoutMs / 100),
+    electionTimeoutMs: ROUNDED_TO_MS * Math.round(status.baseTimeoutMs / ROUNDED_TO_MS),
     logTimeMs: Math.floor(group.time.nowMs()),
     timeline: settings.timelines.skippedVersions,
   };

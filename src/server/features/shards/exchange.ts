@@ -116,9 +116,12 @@ export class ReportExchange {
     let dueMs = Infinity;
     for (const { id } of state.roster.shards) {
       if (id === state.self) continue;
-      const contact = this.#contacts.get(id) ??
-        { heardAtMs: nowMs, upToDateAtMs: nowMs, deliveredSummary: "", askAgainMs: 0 };
-      this.#contacts.set(id, contact);
+      const contact = this.#contacts.getOrInsert(id, {
+        heardAtMs: nowMs,
+        upToDateAtMs: nowMs,
+        deliveredSummary: "",
+        askAgainMs: 0,
+      });
       // Regular reports set no deadline. They go out at the periodic wake-up of all tasks.
       if (contact.deliveredSummary === summary && nowMs - contact.heardAtMs < REFRESH_MS) continue;
       if (nowMs < contact.askAgainMs) dueMs = Math.min(dueMs, contact.askAgainMs);
@@ -257,9 +260,8 @@ export class ReportExchange {
 function withKnownPorts(nodes: ShardNodes, known: ShardNodes): ShardNodes {
   const members = nodes.members.map((member) => {
     if (!member.isLeader || member.clientPort !== undefined) return member;
-    const { clientPort, clientTlsPort, announcement } = known.members.find(({ id }) =>
-      id === member.id
-    ) ?? {};
+    const knownMember = known.members.find(({ id }) => id === member.id);
+    const { clientPort, clientTlsPort, announcement } = knownMember ?? {};
     return { ...member, clientPort, clientTlsPort, announcement };
   });
   return { ...nodes, members };

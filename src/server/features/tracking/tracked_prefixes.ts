@@ -24,8 +24,8 @@ export class TrackedPrefixes {
 
   add(session: Session, name: Bytes): void {
     const prefix = scopedName(session.tenantId, name);
-    const clients = this.#clients.get(prefix) ?? new Map<Session, number>();
-    if (!clients.has(session)) this.#clients.set(prefix, clients.set(session, ++this.#lastRank));
+    const clients = this.#clients.getOrInsertComputed(prefix, () => new Map());
+    if (!clients.has(session)) clients.set(session, ++this.#lastRank);
     this.#index.add(prefix, prefix);
   }
 
