@@ -38,7 +38,8 @@ export class SameLocation {
 
   /** Call it with each report of the leader of `term`. A leader without a backup has no sample. */
   follow(term: number, reportedSample: string | undefined): void {
-    const sample = this.#sample = reportedSample ?? this.#sample;
+    if (reportedSample !== undefined) this.#sample = reportedSample;
+    const sample = this.#sample;
     if (sample === undefined) return;
     this.#leaderCheck.runIfDue(`${term} ${reportedSample}`, async () => {
       // Prefer the sample that was found before, because some shares show new files late.

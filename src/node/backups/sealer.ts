@@ -59,7 +59,10 @@ const decompress = { gzip: promisify(gunzip), zstd: promisify(zstdDecompress) };
  */
 export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
   const keys = secrets.map((secret) =>
-    crypto.subtle.importKey("raw", new Uint8Array(secret), "AES-GCM", false, ["encrypt", "decrypt"])
+    crypto.subtle.importKey("raw", new Uint8Array(secret), "AES-GCM", /* extractable */ false, [
+      "encrypt",
+      "decrypt",
+    ])
   );
   const hasKeys = keys.length > 0;
   return {

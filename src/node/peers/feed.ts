@@ -134,24 +134,24 @@ export class Feed {
 
   /** Handles a request, or the response to this node's request. */
   #receive(from: NodeId, payload: Buffer, nowMs: number, group: Group): void {
+    const { snapshots, forks } = this.#options;
     // A request is a single number: the index after which the replica needs entries.
     if (payload.length === NUMBER_BYTES) {
       const after = payload.readDoubleBE(0);
       this.#waitingReplicas.set(from, { after, sinceMs: nowMs });
-      this.#options.snapshots.catchUps.recordProgress(from, after, nowMs);
+      snapshots.catchUps.recordProgress(from, after, nowMs);
       return;
     }
-    if (from !== this.#feeder || this.#options.forks.isDisputed(from)) return;
+    if (from !== this.#feeder || forks.isDisputed(from)) return;
     try {
       const message = decodeMessage(new Uint8Array(payload));
       this.#heardMs = nowMs;
       if (message.type === "append" && message.commit > 0) {
         this.#feederIndex = message.commit;
         group.raft.learn(message);
-      } else if (
-        message.type === "install_snapshot" && this.#options.snapshots.holds(message.snapshot)
-      ) group.raft.learn(message);
-      else return this.#fallBackToLeader(nowMs);
+      } else if (message.type === "install_snapshot" && snapshots.holds(message.snapshot)) {
+        group.raft.learn(message);
+      } else return this.#fallBackToLeader(nowMs);
       this.#requestEntries(group);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;

@@ -29,7 +29,8 @@ export class OtherVoters {
   readonly #positions = new Map<NodeId, { readonly index: number; readonly movedMs: number }>();
 
   constructor(options: OtherVotersOptions) {
-    const { group, peers, clock } = this.#options = options;
+    this.#options = options;
+    const { group, peers, clock } = options;
     peers.on(POSITION_REQUEST, (from) => {
       const args = [group.raft.durableIndex, Number(group.isReceivingSnapshot)].map(String);
       peers.send(from, [POSITION].concat(args), "urgent");
@@ -83,7 +84,7 @@ export class OtherVoters {
     const { voters } = raft.configuration;
     const others = voters.filter((id) => id !== identity.nodeId);
     const lagging = others.filter((id) => (this.#positions.get(id)?.index ?? -1) < goal);
-    const majority = (voters.length >> 1) + 1;
+    const majority = Math.floor(voters.length / 2) + 1;
     const needed = majority - (others.length - lagging.length);
     const isVoter = others.length < voters.length;
     if (needed <= 0 || !isVoter) return { lagging: [], canCatchUp: true };

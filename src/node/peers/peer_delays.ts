@@ -140,5 +140,6 @@ export class PeerDelays {
  */
 function majorityDelayMs(delaysMs: readonly number[], voters: readonly NodeId[]): number {
   const sorted = delaysMs.toSorted((a, b) => a - b);
-  return sorted[Math.min(voters.length >> 1, sorted.length - 1)] ?? 0;
+  const majority = Math.floor(voters.length / 2) + 1;
+  return sorted[Math.min(majority, sorted.length) - 1] ?? 0;
 }

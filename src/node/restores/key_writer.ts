@@ -23,6 +23,8 @@ const FINAL_ERROR = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN|SHUTDOWN|
  */
 const CHANGED = new ErrorReply("BUSYKEY the key has changed");
 const INTERRUPTED = new ErrorReply("the outcome of a part is unknown: restore the key again");
+/** `write` gets a key's name, expiry, payload and preview. */
+const VALUES_PER_KEY = 4;
 const RETRY_MS = 250;
 /** The longest wait for a cluster without a leader. */
 const RETRY_TIMEOUT_MS = 120_000;
@@ -131,14 +133,16 @@ export class KeyWriter {
       refused++;
       problems.push(`${utf8Decode(key)}: ${why}`);
     };
-    for (let at = 0; at < values.length; at += 4) {
-      const [key, expiry, payload, preview] = values.slice(at, at + 4);
-      const version = existing === "unchanged" && preview !== "0" ? Number(preview) : undefined;
+    const keyCount = values.length / VALUES_PER_KEY;
+    for (let position = 0; position < keyCount; position++) {
+      const at = position * VALUES_PER_KEY;
+      const [key, expiry, payload, preview] = values.slice(at, at + VALUES_PER_KEY);
+      const version = requiredVersion(existing, preview);
       const command = ["RESTORE", key, expiry, payload, "ABSTTL"];
       if (existing === "replace" || version !== undefined) command.push("REPLACE");
       if (this.#mayWrite(access, db, key)) {
         const existedAtPreview = existing === "keep" && preview !== "0";
-        allowed.push({ key, position: at / 4, existedAtPreview, command, version });
+        allowed.push({ key, position, existedAtPreview, command, version });
       } else refuse(key, "this user may not write it");
     }
     const user = typeof access === "string" ? undefined : access.user;
@@ -160,7 +164,7 @@ export class KeyWriter {
     });
     const finalError = replies.find((reply) => reply instanceof ErrorReply && isFinal(reply));
     const failure = finalError instanceof ErrorReply ? utf8Decode(finalError.text) : undefined;
-    const keys = values.length / 4 - kept - refused - tooLarge.length;
+    const keys = keyCount - kept - refused - tooLarge.length;
     return { keys, kept, refused, problems, failure, answer: tooLarge };
   }
 
@@ -176,7 +180,7 @@ export class KeyWriter {
   ): Promise<WriteResult> {
     const db = Number(database);
     const temporary = temporaryKeyOf(key);
-    const version = existing === "unchanged" && preview !== "0" ? Number(preview) : undefined;
+    const version = requiredVersion(existing, preview);
     const replaces = existing === "replace" || version !== undefined;
     const run = async (command: readonly Bytes[], version?: number) => {
       const attempt = async (remaining: readonly KeyToRestore[]) =>
@@ -195,7 +199,8 @@ export class KeyWriter {
         ? CHANGED
         : await run(["DEL", temporary]);
     } else {
-      if (args[0] !== "0") reply = await run(["PEXPIREAT", temporary, args[0]]);
+      const [expiry] = args;
+      if (expiry !== "0") reply = await run(["PEXPIREAT", temporary, expiry]);
       if (!(reply instanceof ErrorReply)) {
         // RENAMENX replies 0 if the key exists.
         reply = await run([replaces ? "RENAME" : "RENAMENX", temporary, key], version) || CHANGED;
@@ -252,6 +257,11 @@ export class KeyWriter {
     const isAllowed = (argv: readonly Bytes[]) => users.refusal(access, argv, db) === undefined;
     return isAllowed(["restore", key, "0", ""]) && (db === 0 || isAllowed(["select", `${db}`]));
   }
+}
+
+/** The version that a key must still have to be replaced. Undefined if there is no such check. */
+function requiredVersion(existing: ExistingKeyPolicy, preview: Bytes): number | undefined {
+  return existing === "unchanged" && preview !== "0" ? Number(preview) : undefined;
 }
 
 function isFinal(error: ErrorReply): boolean {

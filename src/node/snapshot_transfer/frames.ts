@@ -32,6 +32,7 @@ export interface Chunk {
 }
 
 const CHUNK_HEADER_BYTES = 12;
+const CHECKSUM_AT = 8;
 
 /** The offered snapshot; undefined if the payload is invalid. */
 export function parseOffer(payload: Buffer): SnapshotInfo | undefined {
@@ -52,7 +53,7 @@ export function encodeChunk(
   const data = buffer.subarray(CHUNK_HEADER_BYTES);
   fill(data);
   buffer.writeDoubleBE(offset, 0);
-  buffer.writeUInt32BE(crc32(data), 8);
+  buffer.writeUInt32BE(crc32(data), CHECKSUM_AT);
   return buffer;
 }
 
@@ -61,6 +62,6 @@ export function parseChunk(payload: Buffer): Chunk | undefined {
   const bytes = payload.length - CHUNK_HEADER_BYTES;
   if (bytes <= 0 || bytes > SNAPSHOT_CHUNK_BYTES) return undefined;
   const data = payload.subarray(CHUNK_HEADER_BYTES);
-  if (crc32(data) !== payload.readUInt32BE(8)) return undefined;
+  if (crc32(data) !== payload.readUInt32BE(CHECKSUM_AT)) return undefined;
   return { offset: payload.readDoubleBE(0), data };
 }

@@ -63,11 +63,9 @@ export async function verifyDirectory(
     }
     const isLogIntact = attempt(verifyLog);
     attempt((files) => {
-      report.lacksChecksums = !verifyState(
-        files,
-        isLogIntact ? checkLog(files) : undefined,
-        progress,
-      );
+      const log = isLogIntact ? checkLog(files) : undefined;
+      const hasAllChecksums = verifyState(files, log, progress);
+      report.lacksChecksums = !hasAllChecksums;
     });
     const { pending } = DAMAGE_HISTORY.read(SYSTEM_DISK, path) ?? {};
     if (pending?.kind === "divergence") report.damage.push(pending.message);

@@ -119,8 +119,10 @@ export class ShardRouter {
         if (!isSameKind) break;
         plans.push(next);
       }
-      if (first !== "here") pushAll(replies, await runKeyed(request, plans as KeyedCommand[]));
-      else (await request.runHere(commands.slice(start, start + plans.length))).forEach(addReply);
+      if (first === "here") {
+        const group = commands.slice(start, start + plans.length);
+        for (const reply of await request.runHere(group)) addReply(reply);
+      } else pushAll(replies, await runKeyed(request, plans as KeyedCommand[]));
     }
     return replies;
   }

@@ -116,9 +116,12 @@ function cursorAt(
 }
 
 function placeOf(cursor: Bytes, runs: readonly SlotRun[], shards: number): ScanPlace {
-  const [high, low] = unpackCursor(cursor) ?? [0, versionOf(runs)];
+  const unpacked = unpackCursor(cursor);
+  if (unpacked === undefined) return { shard: 0, before: 0, restarts: 0 };
+  const [high, low] = unpacked;
   const restarts = Math.floor(low / VERSION_MODULUS);
-  return low % VERSION_MODULUS === versionOf(runs)
+  const isSameTable = low % VERSION_MODULUS === versionOf(runs);
+  return isSameTable
     ? { shard: high % shards, before: Math.floor(high / shards), restarts }
     : { shard: 0, before: 0, restarts: Math.min(restarts + 1, RESTART_COUNTS - 1) };
 }

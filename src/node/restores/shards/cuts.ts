@@ -1,6 +1,6 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { formatRanges, hasSlot, SLOTS } from "../../../base/slots.ts";
+import { formatRanges, hasSlot } from "../../../base/slots.ts";
 import { shortShardId } from "../../../commands/shards_view.ts";
 import {
   highestClaims,
@@ -9,6 +9,7 @@ import {
 } from "../../../server/features/shards/holdings.ts";
 import { type RosterCopy, rosterCopyOf } from "../../../server/features/shards/roster_steps.ts";
 import {
+  firstRuns,
   type Move,
   NO_SHARDS,
   runIndexOf,
@@ -93,7 +94,8 @@ export class Cuts {
       // As a last resort, try every shard that has a backup, including the removed ones.
       if (await this.#restoreUntried(stored.concat(founder ?? []))) continue;
       const [missing] = this.#missing.keys();
-      throw missing !== undefined ? this.#missingError(missing) : new BackupError(
+      if (missing !== undefined) throw this.#missingError(missing);
+      throw new BackupError(
         `no backup has the slots ${formatRanges(unowned)} at that moment: choose an earlier one`,
       );
     }
@@ -131,7 +133,7 @@ export class Cuts {
     const { id: founder = state.roster.id } = this.#source;
     if (state.self === id) return state.roster.id === founder ? state : NO_SHARDS;
     if (id !== founder || isSharded) return NO_SHARDS;
-    return { ...NO_SHARDS, self: id, runs: [[0, SLOTS - 1, id, /* epoch */ 1]] };
+    return { ...NO_SHARDS, self: id, runs: firstRuns(id) };
   }
 
   /** The last released move of a slot, if its target has not received the slot yet. */
