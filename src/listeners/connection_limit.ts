@@ -21,7 +21,7 @@ export class ConnectionLimit {
   }
 
   get isFull(): boolean {
-    return this.reaches(1);
+    return this.reaches(/* factor */ 1);
   }
 
   /** Whether the count has reached `factor` times the limit, or the parent limit is reached. */

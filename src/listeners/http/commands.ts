@@ -27,16 +27,12 @@ export class HttpCommands {
     const { requestOptions } = sender;
     const refused = this.#refusal(argv, sender);
     if (refused !== undefined) return this.#responses.reply(refused, requestOptions.format);
-    const command = withIdempotency(argv, requestOptions, "");
-    return this.#senders.execute(sender, [command], executeOptions(sender)).then((
-      { replies, position },
-    ) =>
-      this.#responses.reply(
-        explain?.(replies[0], argv) ?? replies[0],
-        requestOptions.format,
-        position,
-      )
-    );
+    const command = withIdempotency(argv, requestOptions, /* suffix */ "");
+    const outcome = this.#senders.execute(sender, [command], executeOptions(sender));
+    return outcome.then(({ replies, position }) => {
+      const reply = explain?.(replies[0], argv) ?? replies[0];
+      return this.#responses.reply(reply, requestOptions.format, position);
+    });
   }
 
   /** Runs one command for a route that makes its own response. */

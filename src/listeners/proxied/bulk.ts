@@ -103,7 +103,9 @@ export class BulkConnections implements BulkOutput {
 
   close(): void {
     const all = [...this.all.values()];
-    for (const each of [this.all, this.#slots, this.#blockedStreams]) each.clear();
+    this.all.clear();
+    this.#slots.clear();
+    this.#blockedStreams.clear();
     for (const { socket } of all) socket.destroy();
   }
 
@@ -205,9 +207,7 @@ export class BulkConnections implements BulkOutput {
 
   #addSlot(stream: number): Slot {
     const slot: Slot = { stream, bytes: undefined };
-    const slots = this.#slots.get(stream);
-    if (slots === undefined) this.#slots.set(stream, [slot]);
-    else slots.push(slot);
+    this.#slots.getOrInsert(stream, []).push(slot);
     this.heldBytes += FRAME_BYTES;
     return slot;
   }

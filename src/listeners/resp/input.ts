@@ -132,9 +132,8 @@ export class Input {
     const bytes = this.#bytes + (readableLength === 0 ? READ_AHEAD_BYTES : 0);
     if (this.heldRequest !== undefined) return arriving.hold(this.#queueEntry, bytes);
     // The next requests may arrive with the end of this one.
-    const aheadBytes = this.#session.isProxied
-      ? WINDOW_BYTES
-      : (readableLength === undefined ? 0 : READ_AHEAD_BYTES);
+    const streamAheadBytes = readableLength === undefined ? 0 : READ_AHEAD_BYTES;
+    const aheadBytes = this.#session.isProxied ? WINDOW_BYTES : streamAheadBytes;
     const neededBytes = this.#transactionBytes + this.decoder.expectedBytes + aheadBytes;
     return arriving.hold(this.#queueEntry, bytes, neededBytes);
   }
