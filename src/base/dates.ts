@@ -12,7 +12,9 @@ export function parseTimestamp(text: string): number | undefined {
   // Runtimes differ in what they make of a day such as February 30.
   if (formatTimestamp(ms) !== `${day}T${time}Z`) return undefined;
   const offsetMs = (sign === "-" ? -1 : 1) * (60 * Number(hours) + Number(minutes)) * 60_000;
-  return ms - offsetMs + Number(`${fraction}e3`);
+  // Multiplying by 1000 could add a rounding error.
+  const fractionMs = Number(`${fraction}e3`);
+  return ms - offsetMs + fractionMs;
 }
 
 /** In UTC, without a fraction of 0. Undefined beyond the range of Date. */

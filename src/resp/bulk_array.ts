@@ -134,7 +134,7 @@ class BulkReader {
   items(count: number): Reply[] {
     const items: Reply[] = [];
     while (items.length < count) {
-      if (this.#at === this.#text.length) this.#nextChunk(0);
+      if (this.#at === this.#text.length) this.#nextChunk();
       const isArray = this.#text.charCodeAt(this.#at) === STAR;
       items.push(isArray ? this.items(this.#readHeader()) : this.string());
     }
@@ -142,7 +142,7 @@ class BulkReader {
   }
 
   string(): Bytes {
-    if (this.#at === this.#text.length) this.#nextChunk(0);
+    if (this.#at === this.#text.length) this.#nextChunk();
     const length = this.#readHeader();
     const start = this.#at;
     if (start < this.#text.length) {
@@ -151,7 +151,7 @@ class BulkReader {
     }
     // The chunk ends with the header of a long string. The next chunk begins with its CR LF.
     const { long } = this.#chunks[this.#chunkIndex];
-    this.#nextChunk(2);
+    this.#nextChunk(/* skippedBytes */ 2);
     return long;
   }
 
@@ -165,8 +165,8 @@ class BulkReader {
     return number;
   }
 
-  #nextChunk(at: number): void {
+  #nextChunk(skippedBytes = 0): void {
     this.#text = this.#chunks[++this.#chunkIndex].encoded;
-    this.#at = at;
+    this.#at = skippedBytes;
   }
 }
