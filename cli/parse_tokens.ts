@@ -66,13 +66,18 @@ export function parseTokens(
       );
     }
     // The values of a repeated flag are joined if it has a separator. Otherwise the last one counts.
-    const separator = flag.isCumulative ? "\n" : flag.isRepeatable ? " " : flag.kind.separator;
+    const separator = separatorOf(flag);
     const former = separator === undefined ? undefined : values.get(token.name);
     const differs = values.has(token.name) && values.get(token.name) !== token.value;
     if (differs && separator === undefined) replaced.add(token.name);
     values.set(token.name, former === undefined ? token.value : former + separator + token.value);
   }
   return { values, positionals, help, replaced };
+}
+
+function separatorOf({ isCumulative, isRepeatable, kind }: FlagTable[string]): string | undefined {
+  if (isCumulative) return "\n";
+  return isRepeatable ? " " : kind.separator;
 }
 
 function parseArgsOptions(table: FlagTable) {

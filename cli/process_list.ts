@@ -13,12 +13,15 @@ export function hideSecrets(table: FlagTable, args: readonly string[]): string[]
 
 /** The arguments, with each character of a secret replaced by an asterisk. */
 function maskSecrets(flags: FlagTable, argv: readonly string[]): string[] {
+  // Whether the latest flag is secret. All arguments up to the next flag are then masked.
   let isSecret = false;
   let isValueNext = false;
   return argv.map((arg) => {
-    const flag = isValueNext ? null : /^--([\w-]+)([=\s]|$)/.exec(arg);
-    if (flag !== null) isSecret = flags[flag[1].toLowerCase()]?.secret === true;
-    isValueNext = isSecret && flag?.[2] === "";
-    return isSecret ? (flag?.[0] ?? "").padEnd(arg.length, "*") : arg;
+    // A secret value may itself look like a flag.
+    const match = isValueNext ? null : /^--([\w-]+)([=\s]|$)/.exec(arg);
+    const [flagText = "", name, separator] = match ?? [];
+    if (name !== undefined) isSecret = flags[name.toLowerCase()]?.secret === true;
+    isValueNext = isSecret && separator === "";
+    return isSecret ? flagText.padEnd(arg.length, "*") : arg;
   });
 }

@@ -2,7 +2,7 @@ import * as v from "valibot";
 import { hostPort } from "../src/runtime/addresses.ts";
 import type { KeepRule } from "../src/server/config.ts";
 import type { Flag } from "./flags.ts";
-import { parseAddress } from "./peer_address.ts";
+import { parseAddress, PORT_MAX } from "./peer_address.ts";
 import { UsageError } from "./usage_error.ts";
 
 /**
@@ -82,7 +82,7 @@ export function integerOr<const W extends string>(word: W): ValueKind<number | W
 
 /** A TCP port, 0 to 65535. */
 export function port(): ValueKind<number> {
-  return integer("PORT", 0, 65_535);
+  return integer("PORT", 0, PORT_MAX);
 }
 
 /** A TCP port, or the word `auto`. */
@@ -129,16 +129,22 @@ export function hostAndPort(): ValueKind<readonly [host: string, port: number]> 
     fromText: (value) => value,
     schema: v.pipe(
       v.string(message),
-      v.transform((value) => {
-        if (/^(no one)?$/i.test(value)) return ["", 0] as const;
-        const [, host, port] = /^\s*(\S+)\s+(\d+)\s*$/.exec(value) ?? [];
-        const address = parseAddress(value.trim(), /* isPortOptional */ false);
-        const parsed = [host ?? address?.host, Number(port ?? address?.port)] as const;
-        return parsed[0] !== undefined && parsed[1] > 0 && parsed[1] < 65_536 ? parsed : undefined;
-      }),
+      v.transform(parseHostAndPort),
       v.custom<readonly [string, number]>((parsed) => parsed !== undefined, message),
     ),
   };
+}
+
+function parseHostAndPort(text: string): readonly [host: string, port: number] | undefined {
+  if (/^(no one)?$/i.test(text)) return ["", 0];
+  const match = /^\s*(\S+)\s+(\d+)\s*$/.exec(text);
+  if (match === null) {
+    const address = parseAddress(text.trim(), /* isPortOptional */ false);
+    return address && [address.host, address.port];
+  }
+  const [, host, portText] = match;
+  const port = Number(portText);
+  return port >= 1 && port <= PORT_MAX ? [host, port] : undefined;
 }
 
 /**
@@ -193,7 +199,7 @@ function nameInDns(text: string): string | undefined {
   const match = /^dns:([a-z0-9_][a-z0-9._-]*)(?::(\d{1,5}))?$/i.exec(text);
   if (match === null) return undefined;
   const [, name, port] = match;
-  if (port !== undefined && (name.startsWith("_") || Number(port) > 65_535)) return undefined;
+  if (port !== undefined && (name.startsWith("_") || Number(port) > PORT_MAX)) return undefined;
   return text.toLowerCase();
 }
 
@@ -317,12 +323,16 @@ export function checkedValue(flag: Flag<unknown>, value: unknown, where: string)
   if (result.success) return result.output;
   const isUnquoted = typeof value === "number" || typeof value === "boolean";
   const isValidAsText = isUnquoted && v.is(schema, String(value));
-  const hint = isValidAsText ? ": put it in quotes" : value === null ? ": or leave it out" : "";
+  let hint = "";
+  if (isValidAsText) hint = ": put it in quotes";
+  else if (value === null) hint = ": or leave it out";
   throw new UsageError(`${where}: ${valueForError(flag, value)}${result.issues[0].message}${hint}`);
 }
+
+const SHOWN_LENGTH_MAX = 60;
 
 function valueForError(flag: Flag<unknown>, value: unknown): string {
   if (flag.secret) return "";
   const json = JSON.stringify(value);
-  return (json.length > 60 ? json.slice(0, 60) + "…" : json) + " ";
+  return (json.length > SHOWN_LENGTH_MAX ? json.slice(0, SHOWN_LENGTH_MAX) + "…" : json) + " ";
 }

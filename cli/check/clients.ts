@@ -131,8 +131,9 @@ export class CheckClients {
         reply = await callWithin(client, ["DEL", ...batch], DELETE_TIMEOUT_MS);
         if (typeof reply !== "number") break;
       }
-      if (typeof reply === "number") break;
-      if (!(reply instanceof ErrorReply && /^(CROSSSLOT|MOVED) /.test(reply.text))) continue;
+      if (typeof reply === "number") return;
+      const isShard = reply instanceof ErrorReply && /^(CROSSSLOT|MOVED) /.test(reply.text);
+      if (!isShard) continue;
       // A shard deletes its own keys, and refuses the others.
       for (let i = 0; i < keys.length; i += DELETE_BATCH) {
         await Promise.all(

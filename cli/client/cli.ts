@@ -25,6 +25,9 @@ import { splitInline } from "../../src/resp/inline.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 
 const FULL_PIPE_WAIT_MS = 5;
+const STDIN = 0;
+const STDOUT = 1;
+const STDERR = 2;
 
 /** redis-cli exits with 0 after an error reply, unless it is given -e, and redirects only with -c. */
 const REDIS_CLI_FLAGS = {
@@ -71,7 +74,7 @@ function asRedisCli(options: SessionOptions): SessionOptions {
     ...options,
     coversShards: false,
     ...(isLocal && { tls: { ...tls, verifies: "authority" } }),
-    warn: (bytes) => void writeSync(2, Buffer.from(bytes, "latin1")),
+    warn: (bytes) => void writeSync(STDERR, Buffer.from(bytes, "latin1")),
   };
 }
 
@@ -103,7 +106,7 @@ async function runRequested(
   if (settings.pipe) return await pipeRequests(session, streamAsUtf8(process.stdin));
   const raw = rawArguments(positionals);
   const args = settings["quoted-input"] ? raw.map(unquoted) : raw;
-  if (settings.stdin && positionals.length > 0) args.push(readFileSync(0).toString("latin1"));
+  if (settings.stdin && positionals.length > 0) args.push(readFileSync(STDIN).toString("latin1"));
   const command = settings.eval === undefined ? args : evalCommand(settings.eval, args);
   if (command.length > 0) {
     return await session.repeat(command, settings.repeat < 0 ? Infinity : settings.repeat);
@@ -163,7 +166,7 @@ async function runLines(session: CliSession, input: AsyncIterable<Uint8Array>): 
   let succeeded = true;
   for await (const line of linesOf(input)) {
     const outcome = await runLine(session, line);
-    if (outcome === "left") break;
+    if (outcome === "quit") break;
     if (outcome === "failed") succeeded = false;
   }
   return succeeded;
@@ -184,7 +187,7 @@ function writeStdout(bytes: Bytes): void {
   const buffer = Buffer.from(bytes, "latin1");
   for (let at = 0; at < buffer.length;) {
     try {
-      at += writeSync(1, buffer, at);
+      at += writeSync(STDOUT, buffer, at);
     } catch (error) {
       const code = errnoOf(error);
       if (code === "EPIPE") process.exit(0);

@@ -41,7 +41,7 @@ export async function prompt(session: CliSession, historyPath: string): Promise<
     isCommandRunning = true;
     let hasQuit = false;
     await reportConnectionErrors(async () => {
-      hasQuit = await runLine(session, utf8Encode(line)) === "left";
+      hasQuit = await runLine(session, utf8Encode(line)) === "quit";
     });
     if (hasQuit) break;
     isCommandRunning = false;

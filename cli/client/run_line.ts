@@ -5,8 +5,10 @@ import type { Reply } from "../../src/resp/reply.ts";
 import { fieldsOf } from "./reply_fields.ts";
 import type { CliSession } from "./session.ts";
 
-/** The outcome of a line. `left`: the line asks to quit. */
-export type LineOutcome = "done" | "failed" | "left";
+const CLEAR_SCREEN = "\x1b[H\x1b[2J";
+
+/** The outcome of a line. */
+export type LineOutcome = "done" | "failed" | "quit";
 
 /** Runs one line as redis-cli does, from the prompt or a pipe. Throws ConnectionError. */
 export async function runLine(session: CliSession, line: Bytes): Promise<LineOutcome> {
@@ -17,9 +19,9 @@ export async function runLine(session: CliSession, line: Bytes): Promise<LineOut
       return "done";
     case "quit":
     case "exit":
-      return "left";
+      return "quit";
     case "clear":
-      session.write("\x1b[H\x1b[2J");
+      session.write(CLEAR_SCREEN);
       return "done";
     case "help":
     case "?":

@@ -177,7 +177,7 @@ export class CliSession {
     const shards = userChange && await this.#shardClients(client);
     const isShutdown = args[0].toLowerCase() === "shutdown" && !this.#inTransaction;
     const first = isShutdown ? await shutDown(client, args) : (await client.callAll([args]))[0];
-    if (first === undefined) return true;
+    if (first === undefined) return true; // The server has shut down.
     let reply: Reply = first;
     for (let hops = 0; this.#options.followsRedirects && hops < REDIRECTS_MAX; hops++) {
       const redirect = redirectOf(reply);
@@ -202,10 +202,11 @@ export class CliSession {
     }
     this.#recordStateChange(args, reply);
     this.write(this.#format(reply, hasTextReply(args)));
-    if (!startsStream(args) || reply instanceof ErrorReply) return !(reply instanceof ErrorReply);
+    if (reply instanceof ErrorReply) return false;
+    if (!startsStream(args)) return true;
     // Messages arrive until the connection ends.
     await client.closed;
-    if (this.#client === undefined) return true;
+    if (this.#client === undefined) return true; // This side has closed it.
     throw new ConnectionError("Server closed the connection");
   }
 

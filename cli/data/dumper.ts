@@ -103,13 +103,10 @@ async function dumpKeys(
       ? results.find((result) => result instanceof ErrorReply)
       : results;
     if (error === undefined) {
-      pushAll(
-        dumped,
-        group.flatMap((key, i) => {
-          const [expireAtMs, payload] = (results as Reply[]).slice(2 * i, 2 * i + 2);
-          return payload === null ? [] : [keyOf(db, key, payload, expireAtMs)];
-        }),
-      );
+      for (const [i, key] of group.entries()) {
+        const [expireAtMs, payload] = (results as Reply[]).slice(2 * i, 2 * i + 2);
+        if (payload !== null) dumped.push(keyOf(db, key, payload, expireAtMs));
+      }
     } else if (group.length === 1) throw refusal("DUMP", error);
     else {
       // Together the values may be longer than the server's limit for replies.

@@ -26,6 +26,7 @@ BALSA_CONFIG=/etc/balsa/balsa.conf
 export function configText({ name, host, ports }: PlannedNode, plan: ClusterPlan): string {
   const { nodes, password, secret, backupTo } = plan;
   const location = backupTo === undefined ? "s3://BUCKET/PREFIX" : formatDirectiveValue(backupTo);
+  const commentMark = backupTo === undefined ? "# " : "";
   return `# The settings of ${host}, for balsa serve --config. This file has secrets.
 
 # This node
@@ -52,8 +53,8 @@ tls-peers required
 tls-ca-cert-file ca.pem
 
 # Backups, to the same location on every node. They cannot be read without the key.
-${backupTo === undefined ? "# " : ""}backup-to ${location}
-${backupTo === undefined ? "# " : ""}backup-key-file ${BACKUP_KEY_FILE}
+${commentMark}backup-to ${location}
+${commentMark}backup-key-file ${BACKUP_KEY_FILE}
 `;
 }
 

@@ -74,7 +74,8 @@ export async function configuredUsers(settings: UserSettings): Promise<Configure
 
 /** Redis resolves the name in its `dir`, and Balsa's flags in the working directory. */
 function pathOf(name: string, directory: string): string {
-  return [resolve(directory, name)].find(existsSync) ?? resolve(name);
+  const pathInDirectory = resolve(directory, name);
+  return existsSync(pathInDirectory) ? pathInDirectory : resolve(name);
 }
 
 function aclFile(path: string, channels: Bytes): AclFile {

@@ -54,7 +54,8 @@ export function shardedText(report: ShardedReport, askedAt: string): string {
     ({ id, status, error }) => {
       if (status === undefined) return ["", `shard ${id}: ${error}`];
       const other = reportOf([status]);
-      return ["", summaryLines(other, "", "shard")[0], ...memberLines(other)];
+      const [headline] = summaryLines(other, /* askedAt */ "", "shard");
+      return ["", headline, ...memberLines(other)];
     },
   );
   return [
