@@ -27,6 +27,8 @@ export interface BlockingOptions extends DataTraits {
   readonly timeoutMs?: (argv: readonly Bytes[]) => number;
   readonly retryMs?: WaitingPart["retryMs"];
   readonly condition?: WaitingPart["condition"];
+  readonly idleWait?: WaitingPart["idleWait"];
+  readonly destination?: WaitingPart["destination"];
 }
 
 /** Defines a command that blocks until it can be served. See README.md. */
@@ -44,6 +46,8 @@ export function blockingCommand(
     timeoutMs = (argv) => timeoutAt(argv, argv.length - 1),
     retryMs,
     condition,
+    idleWait,
+    destination,
     ...traits
   } = options;
   const replicated = { name, ...traits };
@@ -65,7 +69,37 @@ export function blockingCommand(
       timeoutMs,
       retryMs,
       condition,
+      idleWait,
+      destination,
     },
+  };
+}
+
+/** For `idleWait`: the wait for keys that are all missing, if the timeout is valid. */
+export function waitIfMissing(
+  context: DataContext,
+  keys: readonly Bytes[],
+  timeout: Bytes,
+): Waiting | undefined {
+  const timeoutMs = parseTimeout(timeout);
+  if (timeoutMs instanceof ErrorReply) return undefined;
+  const areAllMissing = keys.every((key) => context.find(key) === undefined);
+  return areAllMissing ? new Waiting(keys, timeoutMs) : undefined;
+}
+
+/** The `idleWait` of `NAME key [key ...] timeout`. */
+export function idlePop(context: DataContext, argv: readonly Bytes[]): Waiting | undefined {
+  return waitIfMissing(context, argv.slice(1, -1), argv[argv.length - 1]);
+}
+
+/** The `idleWait` of BLMPOP and BZMPOP. */
+export function idleMultiPop<End>(
+  parseEnd: (text: Bytes) => End | ErrorReply,
+): WaitingPart["idleWait"] {
+  return (context, argv) => {
+    const request = parseMultiPop(argv, 2, parseEnd);
+    if (request instanceof ErrorReply) return undefined;
+    return waitIfMissing(context, request.keys, argv[1]);
   };
 }
 

@@ -52,6 +52,13 @@ export interface WaitingPart {
    * so do all requests with the same condition.
    */
   condition?(argv: readonly Bytes[]): readonly Bytes[];
+  /**
+   * For a write: returns how the request would block, if it is valid, and would block without any
+   * effect until one of its keys changes. Otherwise undefined. This method must only read.
+   */
+  idleWait?(context: DataContext, argv: readonly Bytes[]): Waiting | undefined;
+  /** The key to which the request moves what it takes. */
+  destination?(argv: readonly Bytes[]): Bytes;
   /** The delay until the passing of time can serve the request; undefined: never. */
   retryMs?(context: DataContext, argv: readonly Bytes[]): number | undefined;
 }

@@ -76,12 +76,14 @@ export interface ConnectionsOptions extends Omit<LoopOptions, "node" | "schedule
   /** The memory that a command may use, in bytes. */
   readonly memoryBytes: () => number;
   readonly whenDurable: BlockingOptions["whenDurable"];
+  readonly isDurable: BlockingOptions["isDurable"];
 
   // Functions that send commands to the Raft group.
   readonly submit: Submit;
   readonly runStep: RunStep;
   /** Appends a command to the outbox, without admission checks. */
   readonly enqueue: (pending: Pending) => void;
+  readonly logWait: BlockingOptions["logWait"];
   /** Sets the receiver of the keyspace events of commands; undefined: none. */
   readonly setNotifier: (notifier: Notifier | undefined) => void;
 }
@@ -160,6 +162,7 @@ export class Connections {
       revoked,
       pops: this.pops,
       waiters: () => options.waiters,
+      catchUp: () => this.ownProxySessions.catchUp(),
     });
 
     // Messages that clients get without a request.

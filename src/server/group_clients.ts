@@ -20,7 +20,7 @@ import type { Notifications } from "./features/pubsub/notifications.ts";
  * Members that the parts of the group take as callbacks are arrow functions.
  */
 export class GroupClients {
-  readonly blocking: LocalBlocking & Pick<Blocking, "waitsInSnapshot" | "count">;
+  readonly blocking: LocalBlocking & Pick<Blocking, "waitsInSnapshot" | "count" | "unloggedWaits">;
   readonly pops: LocalPops & Pick<OwnPops, "onPause" | "onReturn">;
   readonly notifications: Notifications;
   readonly ownMessages: OwnMessages;

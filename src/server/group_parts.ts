@@ -62,6 +62,7 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     prng,
     notices: new ForwardNotices(options.peers),
     driver,
+    unloggedWaits: clients.blocking.unloggedWaits,
     memoryDurability,
     memoryBytes: () => group.commandLimit.bytes,
     turns: new PieceTurns({

@@ -83,6 +83,8 @@ export class Loop {
       redirect: (session, moved) => this.shards.gate.redirect(session, moved),
       enqueue: (pending) => this.group.writes.enqueue(pending),
       whenDurable: (run) => this.group.memoryDurability.whenDurable(this.group.position.index, run),
+      isDurable: () => this.group.ops.applied.index <= this.group.raft.durableIndex,
+      logWait: (pending) => this.server.sendToLog(pending, /* mayLoadData */ false),
       setNotifier: (notifier) => this.group.setNotifier(notifier),
     });
     const clients = new GroupClients(this, runStep);

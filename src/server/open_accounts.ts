@@ -64,7 +64,7 @@ export function openAccounts(
     shrink: (targetBytes) => proxySessions.shed(sessionsBytes() - targetBytes),
   });
   budget.open("backlog", { bytes: () => backlog.bytes });
-  budget.open("blocked", { bytes: () => waiters.bytes });
+  budget.open("blocked", { bytes: () => waiters.bytes + connections.blocking.unloggedWaits.bytes });
   budget.open("definitions", {
     bytes: () =>
       users.bytes + tenants.bytes + libraries.dataBytes + scripting.registeredBytes +

@@ -326,13 +326,25 @@ export class Server {
       command = this.#connections.tracking.withReadTracking(session, command);
     }
     const pending = makePending(request, command, this.answers.turnMs(), requestTimeoutMs);
-    if (command.waiting?.mayWait(argv)) this.#connections.blocking.beginBlockable(pending);
+    if (command.waiting?.mayWait(argv)) {
+      this.#connections.blocking.beginBlockable(pending);
+      if (this.#blockUnlogged(pending)) return true;
+    }
     if (isLogged) this.sendToLog(pending);
     else {
       pending.noopCheck = noopRead?.noopCheck;
       this.#startRead(pending);
     }
     return true;
+  }
+
+  /** On the leader, blocks a write that would only wait, without a log entry. Else returns false. */
+  #blockUnlogged(pending: Pending): boolean {
+    const { leadership, reads, writes } = this.#group;
+    const waiting = leadership.isLeader ? reads.noops.idleWait(pending) : undefined;
+    const unapplied = waiting && writes.unapplied;
+    return unapplied !== undefined &&
+      this.#connections.blocking.blockUnlogged(pending, waiting!, unapplied);
   }
 
   /** Runs a read now if its consistency level permits that, or else after the next read index. */
@@ -349,23 +361,18 @@ export class Server {
     this.#options.scheduler.schedule();
   }
 
-  /** Sends a command that has begun to the log. */
-  sendToLog(pending: Pending): void {
-    const { idleWorkers } = this.#connections.blocking;
+  /**
+   * Queues a command that has begun for the next entry. With `mayLoadData`, it first waits for its
+   * data on a slow disk.
+   */
+  sendToLog(pending: Pending, mayLoadData = true): void {
+    const { writes, coldWrites } = this.#group;
     pending.session.loggedBegins(/* isRead */ pending.command.path === "read");
     if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
     if (pending.command.path === "read") pending = asLogged(pending, this.answers.unread);
     pending.session.attempt?.onLogged(pending);
-    // A worker that would only block again on its empty queue may wait for the next entry.
-    if (idleWorkers.isIdle) this.#queueWrite(pending);
-    else idleWorkers.sendOrDefer(pending, (later) => this.#queueWrite(later));
-  }
-
-  /** Queues a command for the next entry. On a slow disk, it first waits for its data. */
-  #queueWrite(pending: Pending): void {
-    const { writes, coldWrites } = this.#group;
     const { command, bytes } = pending;
-    if (coldWrites.isNeeded) coldWrites.sendWhenLoaded(pending);
+    if (mayLoadData && coldWrites.isNeeded) coldWrites.sendWhenLoaded(pending);
     else writes.take(pending);
     if (writes.large.isLarge(bytes) && command.path === "write" && !command.isStep) {
       this.admission.reservations.onLargeWrite(pending);

@@ -395,7 +395,8 @@ export class Acceptance {
     network.heal();
     // Messages in progress, and all messages after them, come late.
     await within(SLOW_MS_MAX, () => scheduler.nowMs >= overMs + SLOW_MS_MAX);
-    if (await within(LIMIT_MS, () => oracle.reference.waiting.length === 0)) return true;
+    const isOver = () => oracle.reference.waiting.length === 0 && world.unloggedWaits === 0;
+    if (await within(LIMIT_MS, isOver)) return true;
     return reportStuck(
       "no client is blocked beyond its timeout",
       JSON.stringify(oracle.reference.waiting),
@@ -519,7 +520,7 @@ export class Acceptance {
     for (let left = 3; left > 0; left--) {
       SimClient.sendOnce(world, workload, node, workload.waitOrPush("wait", 1));
     }
-    await within(LIMIT_MS, () => world.oracle.reference.waiting.length === 3);
+    await within(LIMIT_MS, () => world.oracle.reference.waiting.length + world.unloggedWaits === 3);
   }
 
   /** Sends a request. Retries it if it fails, unless it is for a specific node. */

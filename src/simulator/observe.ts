@@ -23,7 +23,13 @@ import { ProposalInvariants } from "./invariants/proposals.ts";
 import { configurationText } from "./invariants/raft_invariants.ts";
 import { ReadInvariants } from "./invariants/reads.ts";
 import type { Oracle } from "./oracle/oracle.ts";
-import { findUnservedWaiter, findUnservedXread, recordBlockedXread } from "./oracle/waiting.ts";
+import type { UnloggedWaits } from "../server/features/blocked_clients/unlogged_waits.ts";
+import {
+  findUnservedUnlogged,
+  findUnservedWaiter,
+  findUnservedXread,
+  recordBlockedXread,
+} from "./oracle/waiting.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 import { justifiesRollback } from "./invariants/rollbacks.ts";
@@ -50,7 +56,7 @@ export function watchNode(
   watchLog(id, storage, oracle);
   const { raft } = group;
   const node = world.nodes.find((each) => each.storage === storage)!;
-  watchState(id, node, storage, world);
+  watchState(id, node, storage, connections.blocking.unloggedWaits, world);
   watchFiles(node, storage, oracle);
   const { clock } = node.process!;
   before(raft, "step", ({ from }) => node.heardMs.set(from, world.scheduler.nowMs));
@@ -261,6 +267,7 @@ function watchState(
   id: number,
   node: SimNode,
   storage: NodeStorage,
+  unloggedWaits: UnloggedWaits,
   world: World,
 ): void {
   const { oracle } = world;
@@ -333,7 +340,8 @@ function watchState(
     const isNew = index > newestIndex;
     newestIndex = Math.max(newestIndex, index);
     const waiting = findUnservedWaiter(storage) ??
-      (isNew ? findUnservedXread(storage, sessions) : undefined);
+      (isNew ? findUnservedXread(storage, sessions) : undefined) ??
+      (isNew ? findUnservedUnlogged(storage, unloggedWaits.all()) : undefined);
     if (waiting === undefined) return;
     const detail = `node ${id} at ${index}: ${waiting}`;
     oracle.violate("a command that can be served is not blocked", detail);

@@ -540,7 +540,9 @@ class Simulation {
     }
     const mayBeServed = (client: SimClient) =>
       client.blockedAt !== undefined && !this.#isOutOfReach(client);
-    const isServed = () => reference.waiting.length === 0 && !this.#clients.some(mayBeServed);
+    const isServed = () =>
+      reference.waiting.length === 0 && this.#world.unloggedWaits === 0 &&
+      !this.#clients.some(mayBeServed);
     const push = () => {
       // More blocked commands may follow on the same connection.
       if (isServed() && !this.#hasOpenSession) return;

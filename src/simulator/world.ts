@@ -8,6 +8,7 @@ import type { Change } from "../storage/metadata/changes.ts";
 import type { SimBackups } from "./backups.ts";
 import { findInconsistency } from "./state_db_checks.ts";
 import { findWrongKey } from "./oracle/keys.ts";
+import { isFree } from "./oracle/free_databases.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
 import type { SimulationOptions } from "./options.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -241,6 +242,13 @@ export class World {
     if (checks.length === 0) return;
     this.#queuedChecks = [];
     for (const check of checks) check();
+  }
+
+  /** The number of commands on the reference's lists that are blocked outside the log. */
+  get unloggedWaits(): number {
+    return this.nodes
+      .flatMap(({ core }) => [...core?.connections?.blocking.unloggedWaits.all() ?? []])
+      .filter(({ db }) => !isFree(db)).length;
   }
 
   /** Gives a founder its identity, as Founding would. */

@@ -3,10 +3,13 @@ import { ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
 import {
   blockingCommand,
+  idleMultiPop,
+  idlePop,
   parseMultiPop,
   parseTimeout,
   popFromFirst,
   timeoutAt,
+  waitIfMissing,
 } from "../waiting.ts";
 import { type TryServe, Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
@@ -78,9 +81,30 @@ function move(
   return moved === null ? new Waiting([argv[1]], timeoutMs) : moved;
 }
 
-/** The traits of the commands that pop from one of several lists, and of those that move. */
-const POPS = { keys: KEYS_BEFORE_TIMEOUT, type: "list", nil: NIL_ARRAY, noHttp: true } as const;
-const MOVES = { keys: TWO_KEYS, type: "list", nil: null, denyOom: true, noHttp: true } as const;
+/** The `idleWait` of BLMOVE and of BRPOPLPUSH, which names no ends. */
+function idleMove(context: DataContext, argv: readonly Bytes[]): Waiting | undefined {
+  if (argv.slice(3, -1).some((end) => parseEnd(end) instanceof ErrorReply)) return undefined;
+  return waitIfMissing(context, [argv[1]], argv[argv.length - 1]);
+}
+
+/** The traits of the commands that pop from one of several lists. */
+const POPS = {
+  keys: KEYS_BEFORE_TIMEOUT,
+  type: "list",
+  nil: NIL_ARRAY,
+  noHttp: true,
+  idleWait: idlePop,
+} as const;
+/** The traits of the commands that move an element. */
+const MOVES = {
+  keys: TWO_KEYS,
+  type: "list",
+  nil: null,
+  denyOom: true,
+  noHttp: true,
+  idleWait: idleMove,
+  destination: (argv: readonly Bytes[]) => argv[2],
+} as const;
 
 /** The commands that block until a list has an element. */
 export const listBlockingCommands: readonly Command[] = [
@@ -107,6 +131,7 @@ export const listBlockingCommands: readonly Command[] = [
     type: "list",
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 1),
+    idleWait: idleMultiPop(parseEnd),
     rewrite: rewriteMultiPop(2),
     putBack: putBackMultiPop(2),
     noHttp: true,

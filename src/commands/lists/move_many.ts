@@ -5,7 +5,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { TWO_KEYS, writeCommand } from "../define.ts";
 import { COUNT_NOT_POSITIVE, optionName, parseAtLeast } from "../parse.ts";
-import { blockingCommand, parseTimeout, timeoutAt } from "../waiting.ts";
+import { blockingCommand, parseTimeout, timeoutAt, waitIfMissing } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import { notifyPop, notifyPush } from "./elements.ts";
 import { parseEnd } from "./move.ts";
@@ -65,6 +65,12 @@ function blmovem(context: DataContext, argv: readonly Bytes[]): Reply | Waiting 
   const howMany = parseHowMany(argv.slice(6));
   if (howMany instanceof ErrorReply) return howMany;
   return tryMove(context, ends, howMany) ?? new Waiting([ends.source], timeoutMs);
+}
+
+function idleBlmovem(context: DataContext, argv: readonly Bytes[]): Waiting | undefined {
+  const parsed = [parseEnds(argv), parseHowMany(argv.slice(6))];
+  if (parsed.some((each) => each instanceof ErrorReply)) return undefined;
+  return waitIfMissing(context, [argv[1]], argv[5]);
 }
 
 function parseEnds([, source, target, first, second]: readonly Bytes[]): Ends | ErrorReply {
@@ -154,6 +160,8 @@ export const listMoveManyCommands: readonly Command[] = [
     type: "list",
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 5),
+    idleWait: idleBlmovem,
+    destination: (argv) => argv[2],
     noHttp: true,
     denyOom: true,
     rewrite: rewriteMoveMany,

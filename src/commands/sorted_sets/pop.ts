@@ -16,6 +16,8 @@ import { putBackKeyedMembers, putBackMembers } from "../put_back.ts";
 import { rewriteMultiPop, textsOf } from "../rewrite.ts";
 import {
   blockingCommand,
+  idleMultiPop,
+  idlePop,
   type MultiPop,
   multiPopNoop,
   parseMultiPop,
@@ -122,6 +124,7 @@ function bzpopCommand(end: ZsetEnd): Command {
     keys: KEYS_BEFORE_TIMEOUT,
     type: "zset",
     nil: NIL_ARRAY,
+    idleWait: idlePop,
     rewrite: (_, reply) => [["ZREM", ...textsOf(reply).slice(0, 2)]],
     putBack: putBackKeyedMembers,
     noHttp: true,
@@ -147,6 +150,7 @@ export const zsetPopCommands: readonly Command[] = [
     type: "zset",
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 1),
+    idleWait: idleMultiPop(parseEnd),
     rewrite: rewriteMultiPop(2),
     putBack: putBackKeyedMembers,
     noHttp: true,

@@ -97,12 +97,25 @@ function msUntilClaimable(context: DataContext, argv: readonly Bytes[]): number 
   return Math.max(0, Number(claimMs) - (context.nowMs - deliveredAtMs));
 }
 
-/** The no-op check of XREADGROUP without BLOCK: it would find no new, idle or pending entry. */
+/** The no-op check of XREADGROUP without BLOCK. */
 function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
   const request = parseRead(argv, /* ofGroup */ true);
   if (request instanceof ErrorReply) return request;
+  return request.blockMs === undefined ? emptyReply(context, request) : undefined;
+}
+
+/** The `idleWait` of XREADGROUP. With CLAIM, it may be served without a change of a key. */
+function idleRead(context: DataContext, argv: readonly Bytes[]): Waiting | undefined {
+  const request = parseRead(argv, /* ofGroup */ true);
+  if (request instanceof ErrorReply || request.claimMs !== undefined) return undefined;
+  const { keys, blockMs } = request;
+  const blocks = blockMs !== undefined && emptyReply(context, request) === NIL_ARRAY;
+  return blocks ? new Waiting(keys, blockMs) : undefined;
+}
+
+/** The reply to a request that finds no new, idle or pending entry, and so changes nothing. */
+function emptyReply(context: DataContext, request: ReadRequest): Reply | undefined {
   const { keys, ids, consumer, claimMs } = request;
-  if (request.blockMs !== undefined) return undefined;
   const histories: [Bytes, Reply][] = [];
   for (const [at, key] of keys.entries()) {
     const id = sourceId(context, request, key, ids[at]);
@@ -414,6 +427,7 @@ export const streamReadGroupCommands: readonly Command[] = [
     mayWait: (argv) => readMayWait(argv, /* ofGroup */ true),
     timeoutMs: (argv) => blockMsOf(argv, /* ofGroup */ true) ?? 0,
     retryMs: msUntilClaimable,
+    idleWait: idleRead,
     condition: (argv) => conditionOf(argv, /* ofGroup */ true),
     rewrite: rewriteReadGroup,
     noHttp: hasBlockOption,

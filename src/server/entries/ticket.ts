@@ -18,7 +18,7 @@ export interface Ticket {
   /** The proxy has passed on the replies up to this number. */
   readonly confirmed: number;
   /** The log time that the proxy knew when it last sent something. */
-  readonly sentMs: number;
+  sentMs: number;
   /** For an EXEC, its commands that do not write: `(position, db, argc, argument …) …`. */
   readonly others: readonly Bytes[];
   /**

@@ -7,7 +7,8 @@ import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { NoopCheck } from "../clients/session.ts";
+import type { Waiting } from "../../commands/waiting_part.ts";
+import type { NoopCheck, Pending } from "../clients/session.ts";
 import { isStale } from "../../commands/levels.ts";
 import type { ClientRequest } from "../clients/request.ts";
 
@@ -86,25 +87,36 @@ export class Noops {
       !this.#source.isFollowing;
   }
 
+  /** How a blocking write would wait without any effect on the current local data, if it would. */
+  idleWait({ db, command, argv }: Pending): Waiting | undefined {
+    return this.#inspect(db, (context) => {
+      const waiting = command.waiting?.idleWait?.(context, argv);
+      return context.hasSeenExpired ? undefined : waiting;
+    });
+  }
+
   /** The reply of a write that would not change the current local data, or else `NOT_A_NOOP`. */
   #firstCheck({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): Reply {
-    const { applied, misses } = this.#ops;
     if (argv.length > TRIED_ARGUMENTS_MAX) return NOT_A_NOOP;
+    const reply = this.#inspect(db, (context) => this.#noopReplyOf(command, context, argv));
+    return reply === undefined || bytes > TRIED_BYTES_MAX ? NOT_A_NOOP : reply;
+  }
+
+  /** Runs a check of the current local data. Returns undefined if the check could not finish. */
+  #inspect<T>(db: number, check: (context: DataContext) => T): T | undefined {
+    const { applied, misses } = this.#ops;
     const context = this.#context;
     context.beginEntry(applied);
     context.beginCommand(db);
     try {
-      let reply: Reply = NOT_A_NOOP;
+      if (!misses.isSlow) return check(context);
       // On a slow disk, a cache miss sends the write to the log.
-      if (!misses.isSlow) reply = this.#noopReplyOf(command, context, argv);
-      else {
-        new Attempt(misses, /* isUrgent */ true)
-          .run(() => reply = this.#noopReplyOf(command, context, argv));
-      }
-      return bytes > TRIED_BYTES_MAX ? NOT_A_NOOP : reply;
+      let result: T | undefined;
+      new Attempt(misses, /* isUrgent */ true).run(() => result = check(context));
+      return result;
     } catch {
       // The state machine will get the same error, and handles it: see undo.ts.
-      return NOT_A_NOOP;
+      return undefined;
     }
   }
 

@@ -17,6 +17,7 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Leadership } from "../cluster/role.ts";
 import {
   type Batch,
+  type BatchCommand,
   BatchFormatError,
   decodeSegment,
   encodeBatch,
@@ -46,6 +47,12 @@ export interface WritesOptions {
   readonly prng: Prng;
   readonly link: PeerLink;
   readonly notices: ForwardNotices;
+  /** The blocked commands that must enter the log ahead of a command that could wake them. */
+  readonly unloggedWaits: {
+    readonly isIdle: boolean;
+    logAheadOf(command: BatchCommand): boolean;
+    logAll(): void;
+  };
   readonly identity: Identity;
   readonly leadership: () => Leadership;
   /** Whether backpressure currently forbids new entries. */
@@ -109,6 +116,9 @@ const NOTICE_MS = 1;
  * applying and syncing overlap.
  */
 const FEW_COMMANDS = 128;
+
+/** With more commands in progress, `unapplied` does not list them. */
+const LISTED_COMMANDS_MAX = 64;
 
 /** Commands that another node has forwarded to this leader. */
 interface ForwardedSegment {
@@ -245,9 +255,25 @@ export class Writes {
       (tenant === DEFAULT_TENANT ? this.#forwardedBytes : 0);
   }
 
+  /**
+   * On the leader: the clients' commands that will be applied before a command that is queued now.
+   * Undefined on other nodes, and if the commands are many, large, or from other nodes.
+   */
+  get unapplied(): Pending[] | undefined {
+    const { isLeader, term } = this.#options.leadership();
+    const { applied } = this.#options.ops;
+    const hasOnlyOwn = isLeader && applied.term === term && this.#forwarded.length === 0 &&
+      this.#forwardedIndex <= applied.index;
+    const areFew = this.outbox.length <= LISTED_COMMANDS_MAX && this.large.isEmpty;
+    if (!hasOnlyOwn || !areFew) return undefined;
+    return Array.from(this.outbox.held(), ({ pending }) => pending.piece?.whole ?? pending);
+  }
+
   /** Queues a command of a client of this node. */
   take(pending: Pending): void {
     const { session, bytes } = pending;
+    const { unloggedWaits } = this.#options;
+    if (!unloggedWaits.isIdle) unloggedWaits.logAheadOf(pending);
     pending.isWithdrawn ||= this.#options.mustWithdraw(pending);
     if (pending.command.putBack !== undefined && this.#socketRead === "none") {
       const { raft, isAtLeastOnce } = this.#options;
@@ -489,6 +515,11 @@ export class Writes {
     this.#sequences.set(from, { incarnation, next: Math.max(next ?? 0, end) });
     const blanked = notices.withoutWithdrawn(segment);
     if (blanked !== undefined) [segment, bytes] = [blanked, toBuffer(encodeSegment(blanked))];
+    const { unloggedWaits } = this.#options;
+    for (let at = 0; at < commands.length && !unloggedWaits.isIdle; at++) {
+      // In an entry with this node's own commands, those come first.
+      if (unloggedWaits.logAheadOf(commands[at])) this.#prefersForwarded = false;
+    }
     this.#forwarded.push({ segment, bytes, inMemory });
     this.#forwardedBytes += bytes.length;
   }
@@ -521,7 +552,7 @@ export class Writes {
   /** Call when the leader or the term changes. In a new term, all unapplied commands are resent. */
   leaderChanged(): void {
     const { term } = this.#options.leadership();
-    this.#proposedIndex = 0;
+    this.#proposedIndex = this.#forwardedIndex = 0;
     // In the same term the leader is the same: this node only lost sight of it briefly, and the
     // leader still has the commands.
     if (term === this.#term) this.withdraw();
@@ -532,6 +563,7 @@ export class Writes {
     this.#sequences.clear();
     this.#tickProposed = false;
     this.#progressAtMs = this.#options.clock.monotonicMs();
+    this.#options.unloggedWaits.logAll();
   }
 
   /** Fails overdue commands. The error says whether they may still be applied. */

@@ -45,7 +45,7 @@ export class Sequences {
           world.checkState(node, "in a sequence");
         });
       } else if (step[2] === "blocks") {
-        const waiterCount = () => node.storage!.metadata.waiters.rows.length;
+        const waiterCount = () => node.core!.connections!.blocking.count;
         const countBefore = waiterCount();
         const replies = this.#connect(FREE_DBS[0])([operationOf(step)]);
         blocked.push([step, replies]);

@@ -431,7 +431,11 @@ export class Workload {
       return 0;
     }
     const isRead = READS.test(name);
-    if (NOT_DONE.test(reply) || (name === "BLPOP" && reply === "nil")) {
+    if (name === "BLPOP" && reply === "nil") {
+      reference.recordRefusal(waitName(argv));
+      return this.#checkNoop(operation, argv.slice(1, -1), reply);
+    }
+    if (NOT_DONE.test(reply)) {
       counts.refused++;
       // An idempotent request may be repeated, and then be done.
       if (isRead || name === "IDEMPOTENT") return 0;

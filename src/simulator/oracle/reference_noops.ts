@@ -25,6 +25,8 @@ export function noopReply(
   switch (argv[0]) {
     case "SET":
       return exists && argv[3] === "NX" ? "nil" : undefined;
+    case "BLPOP":
+      return exists ? undefined : "nil";
     case "DEL":
     case "PEXPIRE":
       return exists ? undefined : ":0";

@@ -62,6 +62,19 @@ export function findUnservedWaiter({ ops, metadata }: NodeStorage): string | und
   return undefined;
 }
 
+/** A command that is blocked outside the log although its list or set is there; undefined: none. */
+export function findUnservedUnlogged(
+  { ops }: NodeStorage,
+  waits: Iterable<BlockedCommand>,
+): string | undefined {
+  for (const { db, keys, argv } of waits) {
+    if (AWAITED_TYPES[argv[0].toUpperCase()] === undefined) continue;
+    const key = keys.find((each) => ops.findWithoutUse(db, each) !== undefined);
+    if (key !== undefined) return `${argv.join(" ")} in ${db} is not logged, and ${key} is there`;
+  }
+  return undefined;
+}
+
 function decodeBlockedCommand(data: Bytes): BlockedCommand {
   const fields = decodeArguments(toBuffer(data));
   // From the fourth field on: the database, the number of keys, the keys, and the command.

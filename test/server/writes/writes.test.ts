@@ -68,6 +68,7 @@ function start(logClock: typeof time): void {
     identity: { clusterId: "", nodeId: 1, incarnation: 3, runs: [] },
     leadership: () => leadership,
     driver,
+    unloggedWaits: { isIdle: true, logAheadOf: () => false, logAll() {} },
     defersExpiry: () => false,
     isThrottled: () => isThrottled,
     hasSpaceFor: () => true,

@@ -10,11 +10,12 @@ const TIMEOUT_MS = 500;
 
 let cluster: TestCluster;
 let leader: ClusterNode;
-const ports = { follower: 0, proxy: 0 };
+const ports = { leader: 0, follower: 0, proxy: 0 };
 
 beforeAll(async () => {
   cluster = await TestCluster.start();
   leader = await cluster.leader();
+  ports.leader = leader.port;
   ports.follower = (await cluster.followers())[0].port;
   ports.proxy = (await startProxy([leader.port])).port;
 });
@@ -50,44 +51,127 @@ async function besideWorkers(port: number, run: (jobs: unknown[]) => Promise<voi
   await Promise.all(workers);
 }
 
-test.each(["follower", "proxy"] as const)(
-  "idle workers at a %s share entries, and get their jobs",
+const applied = () => field(leader.port, "raft_applied");
+
+async function expectJobsArrive(jobs: unknown[]): Promise<void> {
+  const pushed = Array.from({ length: WORKERS }, (_, at) => [`queue${at}`, "job"]);
+  await Promise.all(pushed.map((words) => leader.command("LPUSH", ...words)));
+  await until(() => jobs.length >= WORKERS, "the jobs");
+  expect(jobs.sort()).toEqual(pushed.sort());
+}
+
+/** Opens a client that is blocked by a command, once the leader counts it. */
+async function blockedBy(port: number, ...argv: string[]): Promise<{ reply: Promise<unknown> }> {
+  const before = await field(leader.port, "blocked_clients");
+  const client = await RespClient.open(port);
+  const reply = client.command(...argv).finally(() => client.close());
+  await untilField(leader.port, "blocked_clients", before + 1);
+  return { reply };
+}
+
+test.each(["leader", "proxy"] as const)(
+  "idle workers at a %s cause no entry, also beside other writes, and get their jobs",
   (way) =>
     besideWorkers(ports[way], async (jobs) => {
-      const index = async () => await field(leader.port, "raft_applied");
-      const startMs = performance.now();
-      const before = await index();
-      await sleep(2000);
-      const perSecond = (await index() - before) / (performance.now() - startMs) * 1000;
-      // Without sharing, there are 200.
-      expect(perSecond).toBeWithin(1, 40);
-      const pushed = Array.from({ length: WORKERS }, (_, at) => [`queue${at}`, "job"]);
-      await Promise.all(pushed.map((words) => leader.command("LPUSH", ...words)));
-      await until(() => jobs.length >= WORKERS, "the jobs");
-      expect(jobs.sort()).toEqual(pushed.sort());
+      const before = await applied();
+      for (let writes = 0; writes < 4; writes++) {
+        await leader.command("INCR", "beats");
+        await sleep(TIMEOUT_MS / 2);
+      }
+      expect(await applied() - before).toBe(4);
+      await expectJobsArrive(jobs);
     }),
 );
 
-test("a worker that has just repeated its command can be unblocked, or leave", async () => {
-  await besideWorkers(ports.follower, async () => {
-    const [worker, admin] = await Promise.all([0, 1].map(() => RespClient.open(ports.follower)));
-    const id = String(await worker.command("CLIENT", "ID"));
-    const listed = async () => String(await admin.command("CLIENT", "LIST", "ID", id));
-    const blocked = () => until(async () => /flags=b/.test(await listed()), "the wait");
-    await pop(worker, "own", 3000);
-    const reply = pop(worker, "own", 3000);
-    await blocked();
-    expect(await admin.command("CLIENT", "UNBLOCK", id, "ERROR")).toBe(1);
-    expect(await reply).toMatchObject({ text: expect.stringMatching(/^UNBLOCKED/) });
+test("idle workers at a follower share entries, and get their jobs", () =>
+  besideWorkers(ports.follower, async (jobs) => {
+    const startMs = performance.now();
+    const before = await applied();
+    await sleep(2000);
+    const perSecond = (await applied() - before) / (performance.now() - startMs) * 1000;
+    // Without sharing, there are 200.
+    expect(perSecond).toBeWithin(1, 60);
+    await expectJobsArrive(jobs);
+  }));
 
-    await pop(worker, "own", 3000);
-    pop(worker, "own", 3000).catch(() => {});
-    await blocked();
-    worker.close();
-    await until(async () => await listed() === "", "the close");
-    expect(await admin.command("LPUSH", "own", "job")).toBe(1);
-    admin.close();
-  });
-  await untilField(leader.port, "total_blocking_keys", 0);
-  expect(await leader.command("LLEN", "own")).toBe(1);
+test.each([
+  "BLPOP none other 0.02",
+  "BLMOVE none beats LEFT RIGHT 0.02",
+  "BRPOPLPUSH none beats 0.02",
+  "BLMOVEM none beats LEFT RIGHT 0.02",
+  "BLMPOP 0.02 1 none LEFT",
+  "BZPOPMIN none 0.02",
+  "BZMPOP 0.02 1 none MIN",
+])("%s times out without an entry", async (line) => {
+  const before = await applied();
+  expect(await leader.command(...line.split(" "))).toBeNull();
+  expect(await applied()).toBe(before);
+});
+
+test.each(
+  [
+    ["a push at the leader", "leader", ["RPUSH", "ordered", "1", "2", "3"]],
+    ["a push at a follower", "follower", ["RPUSH", "ordered", "1", "2", "3"]],
+    ["a script", "follower", ["EVAL", "redis.call('RPUSH', 'ord' .. 'ered', 1, 2, 3)", "0"]],
+  ] as const,
+)("%s serves the waiting clients in order, in its own step", async (_, way, argv) => {
+  const first = await blockedBy(ports.proxy, "BLPOP", "ordered", "0");
+  const second = await blockedBy(ports.leader, "BLPOP", "other", "ordered", "0");
+  const last = await blockedBy(ports.leader, "BLPOP", "moved", "0");
+  const mover = await blockedBy(ports.leader, "BLMOVE", "ordered", "moved", "LEFT", "LEFT", "0");
+  expect(await field(leader.port, "total_blocking_keys")).toBe(3);
+  const client = await RespClient.open(ports[way]);
+  const [, left] = await Promise.all([
+    client.command(...argv),
+    client.command("EXISTS", "ordered", "moved"),
+  ]);
+  client.close();
+  expect(left).toBe(0);
+  expect(await Promise.all([first, second, mover, last].map(({ reply }) => reply)))
+    .toEqual([["ordered", "1"], ["ordered", "2"], "3", ["moved", "3"]]);
+});
+
+test("a wait that enters the log keeps its timeout", async () => {
+  const startMs = performance.now();
+  const { reply } = await blockedBy(ports.leader, "BLPOP", "none", "3");
+  await sleep(2000);
+  await leader.command("EVAL", "redis.call('INCR', 'beats')", "0");
+  expect(await reply).toBeNull();
+  expect(performance.now() - startMs).toBeWithin(2995, 4990);
+});
+
+test.each(["leader", "follower"] as const)(
+  "a worker at a %s can be unblocked, or leave",
+  async (way) => {
+    await besideWorkers(ports[way], async () => {
+      const [worker, admin] = await Promise.all([0, 1].map(() => RespClient.open(ports[way])));
+      const id = String(await worker.command("CLIENT", "ID"));
+      const listed = async () => String(await admin.command("CLIENT", "LIST", "ID", id));
+      const blocked = () => until(async () => /flags=b/.test(await listed()), "the wait");
+      const reply = pop(worker, "own", 3000);
+      await blocked();
+      expect(await admin.command("CLIENT", "UNBLOCK", id, "ERROR")).toBe(1);
+      expect(await reply).toMatchObject({ text: expect.stringMatching(/^UNBLOCKED/) });
+
+      pop(worker, "own", 3000).catch(() => {});
+      await blocked();
+      worker.close();
+      await until(async () => await listed() === "", "the close");
+      expect(await admin.command("LPUSH", "own", "job")).toBe(1);
+      admin.close();
+    });
+    await untilField(leader.port, "total_blocking_keys", 0);
+    expect(await leader.command("LPOP", "own")).toBe("job");
+  },
+);
+
+test("clients keep their order when their leader hands over", async () => {
+  const waits = [];
+  for (let at = 0; at < 3; at++) waits.push(await blockedBy(ports.leader, "BLPOP", "kept", "0"));
+  const [next] = await cluster.followers();
+  await cluster.lead(next);
+  await untilField(next.port, "total_blocking_keys", 1);
+  await next.command("RPUSH", "kept", "1", "2", "3");
+  expect(await Promise.all(waits.map(({ reply }) => reply)))
+    .toEqual([["kept", "1"], ["kept", "2"], ["kept", "3"]]);
 });

@@ -9,7 +9,7 @@ import type { Identity } from "../../../storage/log/types.ts";
 import type { Answers } from "../../clients/answers.ts";
 import { NO_LEADER_IN_TIME, OUTCOME_UNKNOWN, STOPPING } from "../../errors.ts";
 import { hasUndecidedExpiry } from "../../reads/reads.ts";
-import type { Pending, Session, UnblockReason } from "../../clients/session.ts";
+import type { Blocked, Pending, Session, UnblockReason } from "../../clients/session.ts";
 import type { Touches } from "../../clients/touches.ts";
 import { withoutWrappers, withUser } from "../../entries/run_as.ts";
 import { commandOf, type RunGuarded, type Waiter, Waiters } from "./waiters.ts";
@@ -20,11 +20,14 @@ import {
   resolveWaiting,
   RETRY_NAME,
   REWAIT_NAME,
+  WORKER_BYTES,
 } from "./waiting_commands.ts";
 import { withArguments } from "../../clients/request.ts";
 import type { PopDelivery } from "../../../commands/config/pop_delivery.ts";
 import type { OnOutcome, OwnPops } from "../pops/own_pops.ts";
-import { IdleWorkers, TIMEOUT_INTERVAL_MS } from "./idle_workers.ts";
+import { TIMEOUT_INTERVAL_MS, TimeoutBatches } from "./timeout_batches.ts";
+import { mayUse, type UnloggedWait, UnloggedWaits } from "./unlogged_waits.ts";
+import { waiterBytes } from "../../clients/client_memory.ts";
 
 export const UNBLOCKED: ErrorReply = new ErrorReply(
   "UNBLOCKED client unblocked via CLIENT UNBLOCK",
@@ -57,15 +60,31 @@ export interface BlockingOptions {
   readonly enqueue: (pending: Pending) => void;
   /** Calls `run` once the entry that is being applied is synced on a majority. */
   readonly whenDurable: (run: () => void) => void;
+  /** Whether all applied entries are synced on a majority. */
+  readonly isDurable: () => boolean;
+  /** Resolves to true once this node has applied all writes that were answered before the call. */
+  readonly catchUp: () => Promise<boolean>;
+  /** Sends the command of an unlogged wait to the log, ahead of all later commands. */
+  readonly logWait: (pending: Pending) => void;
+}
+
+/** An unlogged wait that was sent to the log, and is not applied yet. */
+interface SentWait {
+  /** When the client began to wait, on the monotonic clock. */
+  readonly sinceMs: number;
+  /** Makes the client count as blocked meanwhile. */
+  readonly blocked: Blocked;
+  readonly onApplied: (() => void)[];
 }
 
 /** A blocked client of this node. */
 class BlockedClient {
   readonly pending: Pending;
-  /** The sequence number of the command in the log; for a read, its position in `#readWaiters`. */
+  /**
+   * The sequence number of the command in the log; for a read, its position in `#readWaiters`; 0
+   * for an unlogged wait.
+   */
   id: number;
-  /** For `IdleWorkers`: the keys that must change to serve the command. May be left empty. */
-  keys: readonly Bytes[] = [];
   timer: Timer | undefined;
   /** The timer for the next retry. Set only if the passing of time may serve the command. */
   retry: Timer | undefined;
@@ -87,14 +106,19 @@ class BlockedClient {
 /**
  * The blocked clients of this node. Commands that write are blocked in the replicated state, in one
  * order with the commands of all other nodes (`waiters.ts`). The log order also decides whether a
- * command is served, times out or is cancelled. Reads (XREAD BLOCK) take nothing from other
- * clients, so they are blocked only on this node.
+ * command is served, times out or is cancelled. The leader logs such a command only when another
+ * command could wake it (`unlogged_waits.ts`). Reads (XREAD BLOCK) take nothing from other clients,
+ * so they are blocked only on this node.
  */
 export class Blocking implements LocalBlocking {
   readonly node: number;
   readonly incarnation: number;
-  readonly idleWorkers: IdleWorkers;
+  readonly unloggedWaits: UnloggedWaits;
   readonly #options: BlockingOptions;
+  readonly #timeouts: TimeoutBatches;
+  readonly #sentWaits = new WeakMap<Session, SentWait>();
+  /** The result of the `catchUp` that the timeouts of this turn share. */
+  #catchingUp: Promise<boolean> | undefined;
   /** The clients whose command is blocked in the replicated state, by its sequence number. */
   readonly #loggedClients = new Map<number, BlockedClient>();
   /** The clients whose read is blocked on this node only, by its position in `#readWaiters`. */
@@ -108,12 +132,13 @@ export class Blocking implements LocalBlocking {
     this.incarnation = options.identity.incarnation;
     this.#readWaiters = new Waiters(() => options.touches.update());
     options.touches.add(this.#readWaiters);
-    this.idleWorkers = new IdleWorkers(options);
+    this.unloggedWaits = new UnloggedWaits(options.touches);
+    this.#timeouts = new TimeoutBatches(options.clock);
   }
 
   /** The number of blocked clients. */
   get count(): number {
-    return this.#loggedClients.size + this.#readingClients.size;
+    return this.#loggedClients.size + this.#readingClients.size + this.unloggedWaits.size;
   }
 
   /** Starts a command that may block. The session starts no other command until the reply. */
@@ -127,6 +152,72 @@ export class Blocking implements LocalBlocking {
     if (command.waiting?.mayWait(withoutWrappers(argv))) this.#endBlockable(session);
   }
 
+  // --- in the leader's memory ------------------------------------------------------------------
+
+  /**
+   * Blocks a write without logging it. `waiting`: how it would block on the applied data.
+   * `unapplied`: all commands that would be ahead of it in the log. Returns false if the write must
+   * be logged.
+   */
+  blockUnlogged(pending: Pending, { keys, timeoutMs }: Waiting, unapplied: Pending[]): boolean {
+    const { db, argv } = pending;
+    const waiters = this.#options.waiters();
+    // Only the state machine can reject a long command for its memory.
+    const mustLog = waiterBytes(pending) > WORKER_BYTES ||
+      unapplied.some((earlier) => mayUse(earlier, db, keys)) ||
+      keys.some((key) => waiters.isDestination(db, key));
+    if (mustLog) return false;
+    const client = new BlockedClient(pending, /* id */ 0);
+    const sinceMs = this.#options.clock.monotonicMs();
+    const wait: UnloggedWait = { db, argv, keys, log: () => this.#log(client, sinceMs) };
+    const end = (kind: UnblockReason) => {
+      this.unloggedWaits.remove(wait);
+      this.#answer(client, UNBLOCK_REPLIES[kind]);
+    };
+    this.unloggedWaits.add(wait);
+    // Group commit must not wait for this client's next write.
+    pending.session.writeHabit.score = 0;
+    this.#block(client, timeoutMs, end, async () => {
+      const isLeading = await this.#catchUp();
+      if (!this.unloggedWaits.has(wait)) return;
+      // The nil reply is a read. For a `disk` client it must not depend on entries that may be lost.
+      if (isLeading && (pending.inMemory || this.#options.isDurable())) end("timeout");
+      else this.unloggedWaits.logAheadOf(wait);
+    });
+    return true;
+  }
+
+  #catchUp(): Promise<boolean> {
+    return this.#catchingUp ??= Promise.resolve().then(() => {
+      this.#catchingUp = undefined;
+      return this.#options.catchUp();
+    });
+  }
+
+  /** Sends an unlogged wait to the log. From then on, the log order decides how it ends. */
+  #log({ pending, timer }: BlockedClient, sinceMs: number): void {
+    const { clock, requestTimeoutMs, logWait } = this.#options;
+    const { session } = pending;
+    timer?.cancel();
+    const onApplied: (() => void)[] = [];
+    const blocked: Blocked = session.blocked = {
+      end: (kind) =>
+        new Promise((settle) => onApplied.push(() => settle(session.blocked?.end(kind) ?? false))),
+    };
+    this.#sentWaits.set(session, { sinceMs, blocked, onApplied });
+    const startMs = clock.monotonicMs();
+    logWait({ ...pending, startMs, deadlineMs: startMs + requestTimeoutMs });
+  }
+
+  /** The session's command is now blocked in the log, or has ended. */
+  #endSentWait(session: Session): void {
+    const sent = this.#sentWaits.get(session);
+    if (sent === undefined) return;
+    this.#sentWaits.delete(session);
+    if (session.blocked === sent.blocked) session.blocked = undefined;
+    for (const run of sent.onApplied) run();
+  }
+
   // --- in the log ------------------------------------------------------------------------------
 
   /** Called when this node's command with this sequence number has blocked. */
@@ -138,12 +229,11 @@ export class Blocking implements LocalBlocking {
     if (pending.isAbandoned || pending.session.closed) {
       client.isOver = true;
       this.#cancel(client, "gone");
-      return this.idleWorkers.onCommandApplied(pending.session);
+      return this.#endSentWait(pending.session);
     }
     this.#block(client, waiting.timeoutMs, (kind) => this.#cancel(client, kind));
     if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);
-    else if (waiting.timeoutMs >= TIMEOUT_INTERVAL_MS) client.keys = waiting.keys;
-    this.idleWorkers.onCommandApplied(pending.session);
+    this.#endSentWait(pending.session);
   }
 
   onServed(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void {
@@ -209,9 +299,6 @@ export class Blocking implements LocalBlocking {
     // Ignore a cancellation meanwhile, because the confirmation decides the outcome.
     const ending = client?.isConfirming ? undefined : client?.endings.shift();
     if (client === undefined || ending === undefined) return;
-    if (wasBlocked && ending.kind === "timeout") {
-      this.idleWorkers.recordTimeout(client.pending, client.keys);
-    }
     if (wasBlocked) this.#finishLogged(sequence, UNBLOCK_REPLIES[ending.kind]);
     ending.settle(wasBlocked);
   }
@@ -397,14 +484,19 @@ export class Blocking implements LocalBlocking {
     this.#answer(client, reply);
   }
 
-  // --- both ------------------------------------------------------------------------------------
+  // --- all blocked clients ---------------------------------------------------------------------
 
   /**
    * Marks the session as blocked, and starts its timeout (0: none). The timeout is reduced by the
-   * time that the command has already waited, on another node or in `IdleWorkers`.
+   * time that the command has already waited, on another node or outside the log.
    */
-  #block(client: BlockedClient, timeoutMs: number, end: (kind: UnblockReason) => void): void {
-    const { session } = client.pending;
+  #block(
+    client: BlockedClient,
+    timeoutMs: number,
+    end: (kind: UnblockReason) => void,
+    onTimeout = (): void => end("timeout"),
+  ): void {
+    const { session, command } = client.pending;
     session.blocked = {
       end: (kind) => {
         // A client that is gone gets no reply.
@@ -419,17 +511,23 @@ export class Blocking implements LocalBlocking {
         });
       },
     };
-    const waitedMs = session.attempt?.onBlocked() || this.idleWorkers.waitedMs(session);
+    const waitedMs = session.attempt?.onBlocked() || this.#unloggedMs(session);
     if (timeoutMs > 0) {
-      const sharesEntry = timeoutMs >= TIMEOUT_INTERVAL_MS &&
-        this.#loggedClients.get(client.id) === client;
+      // The timeout of a read needs no other node.
+      const isBatched = timeoutMs >= TIMEOUT_INTERVAL_MS && command.path === "write";
       this.#startTimeout(client, Math.max(1, Math.ceil(timeoutMs - waitedMs)), () => {
-        if (!sharesEntry) return end("timeout");
-        client.timer = this.idleWorkers.scheduleTimeout(() => end("timeout")) ?? client.timer;
+        if (isBatched) client.timer = this.#timeouts.schedule(onTimeout) ?? client.timer;
+        else onTimeout();
       });
     }
     if (session.inputEnded) session.close(/* now */ true);
     else if (session.isFinishing) end("close");
+  }
+
+  /** How long the session's command has waited, if it began as an unlogged wait; otherwise 0. */
+  #unloggedMs(session: Session): number {
+    const sent = this.#sentWaits.get(session);
+    return sent === undefined ? 0 : this.#options.clock.monotonicMs() - sent.sinceMs;
   }
 
   #startTimeout(client: BlockedClient, timeoutMs: number, expire: () => void): void {
@@ -456,6 +554,6 @@ export class Blocking implements LocalBlocking {
   #endBlockable(session: Session): void {
     session.localEnds();
     session.onGiveUp = undefined;
-    this.idleWorkers.onCommandApplied(session);
+    this.#endSentWait(session);
   }
 }

@@ -34,6 +34,8 @@ export interface Waiter {
   readonly keys: readonly Bytes[];
 }
 
+type WaitedKeys = Pick<Waiter, "db" | "argv" | "keys">;
+
 /** The table row that stores the last position assigned. */
 const LAST_POSITION_ROW = 0;
 
@@ -77,6 +79,8 @@ export class Waiters implements TouchListener {
    * deleted, even if other commands are ahead of them.
    */
   #streamWaiterCounts = new Map<KeyId, number>();
+  /** The number of commands that will move an element to a key, by that key. */
+  #destinationCounts = new Map<KeyId, number>();
   #conditions = new Map<Bytes, Condition>();
   #conditionOf = new Map<Waiter, Condition>();
   /** Changed keys that commands wait for, in the order of their first changes. */
@@ -108,9 +112,29 @@ export class Waiters implements TouchListener {
     return this.#readyKeys.size > 0;
   }
 
-  /** The number of keys that commands wait for, and of keys whose deletion unblocks a command. */
-  get keyCounts(): { readonly all: number; readonly unblockedByDeletion: number } {
-    return { all: this.#byKey.size, unblockedByDeletion: this.#streamWaiterCounts.size };
+  /**
+   * The number of keys that these and `others` wait for, and of keys whose deletion unblocks one of
+   * the commands.
+   */
+  countKeys(others: Iterable<WaitedKeys>): { all: number; unblockedByDeletion: number } {
+    const otherKeys = new Set<KeyId>();
+    const otherStreams = new Set<KeyId>();
+    for (const other of others) {
+      for (const id of other.keys.map((key) => idOf(other.db, key))) {
+        if (!this.#byKey.has(id)) otherKeys.add(id);
+        const isStream = waitingOf(other).type === "stream";
+        if (isStream && !this.#streamWaiterCounts.has(id)) otherStreams.add(id);
+      }
+    }
+    return {
+      all: this.#byKey.size + otherKeys.size,
+      unblockedByDeletion: this.#streamWaiterCounts.size + otherStreams.size,
+    };
+  }
+
+  /** Whether serving one of the commands adds an element to this key. */
+  isDestination(db: number, key: Bytes): boolean {
+    return this.#destinationCounts.size > 0 && this.#destinationCounts.has(idOf(db, key));
   }
 
   /** The node incarnations that have blocked commands. */
@@ -142,7 +166,7 @@ export class Waiters implements TouchListener {
   remove(waiter: Waiter): void {
     this.#byPosition.delete(waiter.position);
     this.bytes -= waiterBytes(waiter);
-    this.#countStreamWaiters(waiter, -1);
+    this.#countKeysOf(waiter, -1);
     this.#leaveCondition(waiter);
     const ofRun = this.#byRun.get(runId(waiter));
     ofRun?.delete(waiter.sequence);
@@ -252,14 +276,12 @@ export class Waiters implements TouchListener {
     return version < SINCE.streamWaitersByKey ? counts.size > 0 : counts.has(id);
   }
 
-  #countStreamWaiters(waiter: Waiter, change: 1 | -1): void {
-    if (waitingOf(waiter).type !== "stream") return;
-    for (const key of waiter.keys) {
-      const id = idOf(waiter.db, key);
-      const count = (this.#streamWaiterCounts.get(id) ?? 0) + change;
-      if (count > 0) this.#streamWaiterCounts.set(id, count);
-      else this.#streamWaiterCounts.delete(id);
-    }
+  #countKeysOf(waiter: Waiter, change: 1 | -1): void {
+    const { db, argv, keys } = waiter;
+    const { type, destination } = waitingOf(waiter);
+    if (destination) addToCount(this.#destinationCounts, idOf(db, destination(argv)), change);
+    if (type !== "stream") return;
+    for (const key of keys) addToCount(this.#streamWaiterCounts, idOf(db, key), change);
   }
 
   #databaseTouched(db: number): void {
@@ -273,7 +295,7 @@ export class Waiters implements TouchListener {
     assert(!this.#byPosition.has(waiter.position), "each waiter has a position of its own");
     this.#byPosition.set(waiter.position, waiter);
     this.bytes += waiterBytes(waiter);
-    this.#countStreamWaiters(waiter, 1);
+    this.#countKeysOf(waiter, 1);
     this.#enterCondition(waiter);
     const run = runId(waiter);
     this.#byRun.set(run, (this.#byRun.get(run) ?? new Map()).set(waiter.sequence, waiter));
@@ -291,6 +313,7 @@ export class Waiters implements TouchListener {
     this.#byKey = new Map();
     this.#readyKeys = new Map();
     this.#streamWaiterCounts = new Map();
+    this.#destinationCounts = new Map();
     this.#conditions = new Map();
     this.#conditionOf = new Map();
     this.#lastPosition = this.bytes = 0;
@@ -303,14 +326,14 @@ export class Waiters implements TouchListener {
 }
 
 /** The command table's entry for a blocked command. */
-export function commandOf({ argv }: Waiter): DataCommand {
+export function commandOf({ argv }: WaitedKeys): DataCommand {
   const command = resolve(argv);
   assert(!(command instanceof ErrorReply) && command.path !== "local", "a command on data waits");
   return command;
 }
 
 /** The blocking behaviour of a blocked command. */
-export function waitingOf(waiter: Waiter): NonNullable<DataCommand["waiting"]> {
+export function waitingOf(waiter: WaitedKeys): NonNullable<DataCommand["waiting"]> {
   const { waiting } = commandOf(waiter);
   assert(waiting !== undefined, "a command that waits can");
   return waiting;
@@ -366,6 +389,12 @@ function indexOf(queue: readonly Waiter[], position: number): number {
     else high = middle;
   }
   return low;
+}
+
+function addToCount(counts: Map<KeyId, number>, id: KeyId, change: number): void {
+  const count = (counts.get(id) ?? 0) + change;
+  if (count > 0) counts.set(id, count);
+  else counts.delete(id);
 }
 
 function idOf(db: number, key: Bytes): KeyId {

@@ -33,7 +33,7 @@ import { REPLICATED_LIMITS } from "../../../storage/meters/replicated_limits.ts"
  */
 const SMALL_WAITER_BYTES = 4096;
 /** Replaces SMALL_WAITER_BYTES from `SINCE.manyQueues` on. */
-const WORKER_BYTES = 16 * 1024;
+export const WORKER_BYTES = 16 * 1024;
 const TOO_MUCH_BLOCKED = new ErrorReply(
   "OOM Blocked commands fill 'command-memory-limit': wait for fewer keys, or raise it",
 );

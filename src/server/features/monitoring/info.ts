@@ -151,7 +151,7 @@ function noEffectLines({ withoutEffect }: InfoSources): Lines {
 function clientsSection({ group, connections, admission, metrics, limits }: InfoSources): Lines {
   const { pause } = admission;
   const { active, blocked, subscribed, watching } = connections.totals;
-  const blocking = group.waiters.keyCounts;
+  const blocking = group.waiters.countKeys(connections.blocking.unloggedWaits.all());
   return [
     ["connected_clients", connections.sessions.size],
     ["cluster_connections", connections.channels.peerCount],

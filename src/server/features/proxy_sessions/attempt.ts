@@ -353,6 +353,8 @@ export class ProxySessionAttempt implements AttemptView {
       return;
     }
     ticket.previous = this.#lastLogged > this.#confirmed ? this.#lastLogged : 0;
+    // A blocking command may have waited outside the log for longer than a session lives.
+    ticket.sentMs = this.sentMs;
     this.#lastLogged = ticket.number;
     const hasReads = !isWrite || ticket.others.length > 0;
     ticket.notes = encodeNotes(hasReads ? readerOf(session) : undefined, this.#unkept.take());

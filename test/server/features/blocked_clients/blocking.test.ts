@@ -49,6 +49,9 @@ function prepare(): void {
     waiters: () => waiters,
     requestTimeoutMs: 1000,
     whenDurable: (run) => run(),
+    isDurable: () => true,
+    catchUp: () => Promise.resolve(true),
+    logWait: ({ argv }) => enqueued.push(argv),
     enqueue: ({ argv }) => enqueued.push(argv),
   });
 }

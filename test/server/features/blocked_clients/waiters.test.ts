@@ -89,7 +89,7 @@ test("an empty key tries all its commands only if one of them reads a stream", (
     };
     for (let i = 0; i < 10; i++) add("k", "BLPOP", "k", "0");
     add(stream, "XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", stream, ">");
-    expect(waiters.keyCounts.unblockedByDeletion).toBe(1);
+    expect(waiters.countKeys([]).unblockedByDeletion).toBe(1);
     waiters.touched("set", 0, "k");
     let count = 0;
     const findsNothing = () => {
