@@ -65,13 +65,14 @@ for (const { runtime, isMissing, title } of TURNS) {
         });
       };
       expect(await (await losing()).incr("twice")).toBe(2);
-      expect(await (await losing({ retry: false })).incr("also twice")).toBe(2);
       const key = crypto.randomUUID();
       expect(await (await losing()).exec<number>(["IDEMPOTENT", key, 60_000, "INCR", "once"])).toBe(
         1,
       );
-      await expect((await losing({ retry: { retries: 0 } })).incr("failed")).rejects.toThrow();
-      expect(await redis.mget<number[]>("once", "failed")).toEqual([1, 1]);
+      for (const retry of [false, { retries: 0 }]) {
+        await expect((await losing({ retry })).incr("failed")).rejects.toThrow();
+      }
+      expect(await redis.mget<number[]>("once", "failed")).toEqual([1, 2]);
       proxy.close();
     });
 
