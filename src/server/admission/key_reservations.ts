@@ -233,6 +233,7 @@ export class KeyReservations implements Rule, PeerListener {
   /** Call when a request of the session has begun. */
   onRequestBegun(session: Session): void {
     session.waitingSinceMs = undefined;
+    session.memoryWait = "none";
     const own = this.#ownBySession.get(session);
     if (own?.isOverdue === false) own.seenMs = this.#options.clock.monotonicMs();
   }

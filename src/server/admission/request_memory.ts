@@ -87,6 +87,7 @@ export class RequestMemory implements Rule {
     const { running, plan } = this.#budget;
     // A small request needs no reservation, unless unapplied writes are far above their limit.
     const isSmall = bytes < QUEUED_BYTES_MIN && loggedBytes < 2 * plan.limits.writes;
+    session.memoryWait = "none";
     if (isSmall && !running.hasWaiters) return "run";
     let holder = this.#holders.get(session);
     const heldBytes = holder === undefined ? 0 : running.bytesOf(holder);
@@ -103,7 +104,9 @@ export class RequestMemory implements Rule {
     if (replyBytes > 0) {
       this.#replyBytes.set(session, heldReplyBytes + (isAdmitted ? replyBytes : 0));
     }
-    return isAdmitted ? "run" : REQUESTS_IN_PROGRESS;
+    if (isAdmitted) return "run";
+    session.memoryWait = "waiting";
+    return REQUESTS_IN_PROGRESS;
   }
 
   /** Estimates the long replies of a request, because a read in the log cannot wait for memory. */
@@ -189,21 +192,20 @@ export class MemoryTimeouts implements Rule {
   readonly stages: readonly Stage[] = ["arrival", "read", "log"];
   /** Set at the first timeout. */
   isActive = false;
-  /** The `waitingSinceMs` of each session's overdue request, which identifies that request. */
-  readonly #overdue = new WeakMap<Session, number | undefined>();
 
+  /** The request that asked for the memory may be over, and a later one must not be rejected. */
   add(session: Session): void {
+    if (session.memoryWait !== "waiting") return;
     this.isActive = true;
-    this.#overdue.set(session, session.waitingSinceMs);
+    session.memoryWait = "overdue";
   }
 
   check({ session }: ClientRequest): Verdict {
-    if (!this.#overdue.has(session)) return "run";
-    return this.#overdue.get(session) === session.waitingSinceMs ? NO_MEMORY_IN_TIME : "run";
+    return session.memoryWait === "overdue" ? NO_MEMORY_IN_TIME : "run";
   }
 
   rejected({ session }: ClientRequest): void {
-    this.#overdue.delete(session);
+    session.memoryWait = "none";
   }
 }
 

@@ -222,6 +222,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   wantsDebugger = false;
   /** Since when the next request has waited, on the monotonic clock; undefined if none waits. */
   waitingSinceMs: number | undefined;
+  /** Whether the next request waits for memory, or has waited too long and must be rejected. */
+  memoryWait: "none" | "waiting" | "overdue" = "none";
   /**
    * Whether the client ended its connection right after sending writes that are delayed. They have
    * reserved their keys, so they may run late: see ../admission/key_reservations.ts.

@@ -36,19 +36,28 @@ test("when memory is short, a long reply keeps its reservation while its client 
   expect(budget.running.bytes).toBe(0);
 });
 
-test("a timeout rejects the request that has waited whenever it returns, and no later one", () => {
+test("a timeout rejects the request that waits for memory whenever it returns", () => {
   const timeouts = new MemoryTimeouts();
-  const session = { waitingSinceMs: 5 as number | undefined };
+  const session = new InnerSession(() => true, 0, 0);
   const check = () => timeouts.check({ session } as never);
-  timeouts.add(session as never);
+  session.memoryWait = "waiting";
+  timeouts.add(session);
   expect([check(), check()]).toEqual([NO_MEMORY_IN_TIME, NO_MEMORY_IN_TIME]);
-  for (session.waitingSinceMs of [undefined, 9]) expect(check()).toBe("run");
+});
+
+test("a timeout spares a later request, which waits for another reason", () => {
+  const timeouts = new MemoryTimeouts();
+  const session = new InnerSession(() => true, 0, 0);
+  session.waitingSinceMs = 5;
+  timeouts.add(session);
+  expect(timeouts.check({ session } as never)).toBe("run");
 });
 
 test("a timeout also rejects the step of a local command, and not the next step", () => {
   const timeouts = new MemoryTimeouts();
   const rules = new Rules([timeouts], { resumeAll() {} } as never);
   const request = { session: new InnerSession(() => true, 0, 0) };
+  request.session.memoryWait = "waiting";
   timeouts.add(request.session);
   rules.review();
   expect(rules.check(request as never, "log")).toBe(NO_MEMORY_IN_TIME);
