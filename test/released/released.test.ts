@@ -35,6 +35,9 @@ const EARLIER = ARCHIVES.filter((name) => ![...ONLY_READ, ...LATEST].includes(na
  */
 const RESTART_SHIFT_MS = CLOCK_RECORD_TOLERANCE_MS + CLOCK_PRECISION_MS + 10;
 
+/** With the default of the earlier releases, a view shows where another value was stored. */
+const OPTIONS = { http: false, args: ["--pop-delivery", "at-most-once"] };
+
 afterAll(cleanupAll);
 
 /** Returns what the release itself showed: the archive's own view, or else that of its commit. */
@@ -58,7 +61,7 @@ async function dataOf(archive: string): Promise<string> {
 }
 
 testWith("xz").each(sample(ONLY_READ, 5, 4))("%s has the same data", async (name) => {
-  const server = await startBalsa({ data: await dataOf(name), http: false });
+  const server = await startBalsa({ data: await dataOf(name), ...OPTIONS });
   expect(await viewOf(server.port)).toEqual(expectedView(name));
   await server.kill9();
 });
@@ -67,14 +70,14 @@ testWith("xz").each([...sample(EARLIER, 3), ...LATEST])(
   "%s has the same data, also after a write and a crash",
   async (name) => {
     const data = await dataOf(name);
-    const first = await startBalsa({ data, http: false });
+    const first = await startBalsa({ data, ...OPTIONS });
     expect(await viewOf(first.port)).toEqual(expectedView(name));
     const client = await RespClient.open(first.port);
     expect(await client.command("SET", "added", "1")).toBe("OK");
     client.close();
     await first.kill9();
 
-    const second = await startBalsa({ data, http: false });
+    const second = await startBalsa({ data, ...OPTIONS });
     expect(await viewOf(second.port, EARLY_ARCHIVES.includes(name) ? RESTART_SHIFT_MS : 0))
       .toEqual({ ...expectedView(name), "db 0: added": 'string -1 ["1"]' });
     expect((await second.stop()).code).toBe(0);
