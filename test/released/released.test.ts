@@ -35,16 +35,18 @@ const EARLIER = ARCHIVES.filter((name) => ![...ONLY_READ, ...LATEST].includes(na
  */
 const RESTART_SHIFT_MS = CLOCK_RECORD_TOLERANCE_MS + CLOCK_PRECISION_MS + 10;
 
-/** With the default of the earlier releases, a view shows where another value was stored. */
-const OPTIONS = { http: false, args: ["--pop-delivery", "at-most-once"] };
-
 afterAll(cleanupAll);
 
 /** Returns what the release itself showed: the archive's own view, or else that of its commit. */
 function expectedView(archive: string): Record<string, string> {
   const own = join(FOLDER, archive.replace(/\.tar\..*/, ".json"));
   const path = existsSync(own) ? own : join(FOLDER, `${archive.split("-")[0]}.json`);
-  return JSON.parse(readFileSync(path, "utf8"));
+  const view: Record<string, string> = JSON.parse(readFileSync(path, "utf8"));
+  // Where no mode of pops is stored, today's default applies.
+  for (const name of Object.keys(view).filter((name) => name.endsWith("maxmemory-policy"))) {
+    view[name.replace("maxmemory-policy", "pop-delivery")] ??= "at-least-once";
+  }
+  return view;
 }
 
 /** Unpacks an archive, restores it if it is a backup, and returns the data directory. */
@@ -61,7 +63,7 @@ async function dataOf(archive: string): Promise<string> {
 }
 
 testWith("xz").each(sample(ONLY_READ, 5, 4))("%s has the same data", async (name) => {
-  const server = await startBalsa({ data: await dataOf(name), ...OPTIONS });
+  const server = await startBalsa({ data: await dataOf(name), http: false });
   expect(await viewOf(server.port)).toEqual(expectedView(name));
   await server.kill9();
 });
@@ -70,14 +72,14 @@ testWith("xz").each([...sample(EARLIER, 3), ...LATEST])(
   "%s has the same data, also after a write and a crash",
   async (name) => {
     const data = await dataOf(name);
-    const first = await startBalsa({ data, ...OPTIONS });
+    const first = await startBalsa({ data, http: false });
     expect(await viewOf(first.port)).toEqual(expectedView(name));
     const client = await RespClient.open(first.port);
     expect(await client.command("SET", "added", "1")).toBe("OK");
     client.close();
     await first.kill9();
 
-    const second = await startBalsa({ data, ...OPTIONS });
+    const second = await startBalsa({ data, http: false });
     expect(await viewOf(second.port, EARLY_ARCHIVES.includes(name) ? RESTART_SHIFT_MS : 0))
       .toEqual({ ...expectedView(name), "db 0: added": 'string -1 ["1"]' });
     expect((await second.stop()).code).toBe(0);
