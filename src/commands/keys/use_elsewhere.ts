@@ -22,6 +22,11 @@ export const USE_UNKNOWN: ErrorReply = err(
 /** For a read whose client is at another node. */
 export const NO_USE_KNOWN: KeyUseElsewhere = { find: () => USE_UNKNOWN };
 
+/** Whether the command with this name reports the use of a key. */
+export function isUseCommand(name: string): boolean {
+  return name === "object|idletime" || name === "object|freq";
+}
+
 /** The seconds since the last use of an existing key, here or elsewhere. */
 export function idleSecondsOf(
   ops: RedisOperations,

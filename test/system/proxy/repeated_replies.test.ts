@@ -81,6 +81,8 @@ const asTransaction: Form = (way, { before, row, after }) =>
 function formsOf({ row }: Case, way: Way): Form[] {
   // In a transaction, administrative commands run again, and would see the later ACL DELUSER.
   if (/^ACL (GETUSER|LIST|USERS|DRYRUN)/.test(row)) return [inPipeline];
+  // In a transaction, only the client's node can tell the use of a key.
+  if (/^[~!]OBJECT (IDLETIME|FREQ)/.test(row)) return [inPipeline];
   // Over HTTP, a transaction is a request of its own.
   return way === WAYS.RESP3
     ? [inPipeline, inTransaction, asTransaction]

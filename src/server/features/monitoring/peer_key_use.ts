@@ -1,6 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
 import {
+  isUseCommand,
   type KeyUseElsewhere,
   USE_UNKNOWN,
   type UseOfKey,
@@ -169,8 +170,4 @@ export class PeerKeyUse implements Rule {
     report.isPending = false;
     this.#options.resume(session);
   }
-}
-
-function isUseCommand(name: string): boolean {
-  return name === "object|idletime" || name === "object|freq";
 }

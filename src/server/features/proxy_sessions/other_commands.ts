@@ -3,7 +3,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { NEW_USER } from "../../../commands/acl/user.ts";
 import type { DataCommand, RunnableCommand } from "../../../commands/command.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
-import { NO_USE_KNOWN } from "../../../commands/keys/use_elsewhere.ts";
+import { isUseCommand, NO_USE_KNOWN } from "../../../commands/keys/use_elsewhere.ts";
 import { resolve } from "../../../commands/table.ts";
 import { ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../../resp/reply.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
@@ -40,7 +40,8 @@ function resolveRead(argv: readonly Bytes[]): RunnableCommand | ErrorReply {
 
 /** Whether any node can run a read from its arguments alone. */
 export function runsAnywhere(command: RunnableCommand, argv: readonly Bytes[]): boolean {
-  if (command.path !== "read") return false;
+  // Only the client's node has asked all members for their use of the key.
+  if (command.path !== "read" || isUseCommand(command.name)) return false;
   const resolved = resolveRead(argv);
   return !(resolved instanceof ErrorReply) && asReader(resolved, argv).path === "read";
 }
