@@ -147,7 +147,6 @@ test("no command shows or changes anything of another tenant, or of the default 
   const ids = victims.flatMap((victim) => victim.ids);
   const words = [
     ...KEYS,
-    ...ids,
     ..."* 0 1 -1 15 16 32768 65552 - + $ field index alias channel queue lib f default".split(" "),
     victims[0].sha,
   ];
@@ -158,7 +157,9 @@ test("no command shows or changes anything of another tenant, or of the default 
         const argv = name.split("|");
         const count = Math.abs(arity) + (arity < 0 ? prng.below(3) : 0);
         if (argv.length < count) argv.push(first);
-        while (argv.length < count) argv.push(words[prng.below(words.length)]);
+        // As an offset, a client's ID would make a string of hundreds of megabytes.
+        const choices = name.startsWith("client") ? [...words, ...ids] : words;
+        while (argv.length < count) argv.push(prng.pick(choices));
         return argv;
       })
   );
