@@ -119,7 +119,7 @@ test("long reads that follow each other count together, and separate ones do not
 test("a crowd of clients that keeps the leader busy for seconds causes no election", async () => {
   const crowd = Array.from({ length: 3000 }, () => send("leader"));
   await cluster.pause(100);
-  leader.process!.workMs = 80;
+  leader.process!.workMs = 100;
   for (const { write } of crowd) write(["GET", "0"]);
   await cluster.until(() => crowd.every(({ replies }) => replies.length > 0));
   await cluster.pause(1000);
