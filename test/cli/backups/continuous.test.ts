@@ -135,12 +135,16 @@ test("an element served to a blocked client is in no restored list", async () =>
   const figure = async (section: string, name: string) =>
     Number(new RegExp(`${name}:(\\d+)`).exec(String(await call("INFO", section)))![1]);
   while (await figure("clients", "blocked_clients") === 0) await Bun.sleep(10);
+  // A script makes the leader log the wait.
+  await call("EVAL", "redis.call('SET', 'other', 1)", "0");
   const blockedAt = await figure("raft", "raft_applied");
   // A snapshot has the client, and the log behind it the element.
   while (await figure("persistence", "backup_snapshot_index") < blockedAt) await Bun.sleep(50);
   await call("RPUSH", "jobs", "first", "second");
-  const at = String(await figure("raft", "raft_applied"));
   expect(await job).toEqual(["jobs", "first"]);
+  // Until its delivery is in the log, a restore puts the element back.
+  while (await figure("clients", "held_elements") > 0) await Bun.sleep(10);
+  const at = String(await figure("raft", "raft_applied"));
   await backedUp(call);
   const into = ["--data", join(directory, "unblocked"), "--at", at];
   const { code, stderr } = await runBalsa(["restore", place, ...into]);
