@@ -113,6 +113,11 @@ export class DistantCluster {
     return this.#world.oracle.leaderCount;
   }
 
+  /** The number of connections that have lost their node. */
+  get proxyMoves(): number {
+    return this.#proxy.core.counts.moves;
+  }
+
   get leaderFirst(): SimNode[] {
     const leads = ({ group }: SimNode) => Number(group!.leadership.isLeader);
     return this.#world.nodes.toSorted((a, b) => leads(b) - leads(a));

@@ -1,0 +1,48 @@
+// Blocked clients that only the leader knows, in simulated time.
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { PROXY_SESSION_LIFE_MS } from "../../src/constants.ts";
+import { DistantCluster, type Route } from "./distant_cluster.ts";
+
+const PAUSE_MS = 30_000;
+let cluster: DistantCluster;
+
+beforeEach(() => (cluster = new DistantCluster(1)).start());
+afterEach(() => cluster.close());
+
+function open(route: Route) {
+  const socket = cluster.connect(route);
+  const client = {
+    output: "",
+    isClosed: false,
+    send: (line: string) => socket.write(`${line}\r\n`),
+  };
+  socket.on("data", (chunk) => client.output += chunk);
+  socket.on("close", () => client.isClosed = true);
+  return client;
+}
+
+test("a leader without a majority does not answer that a list is empty", async () => {
+  const worker = open("leader");
+  worker.send("BLPOP jobs 0.5");
+  await cluster.pause(200);
+  cluster.cutOff(cluster.leaderFirst[0]);
+  await cluster.until(() => worker.output !== "" || worker.isClosed);
+  expect(worker.output).not.toStartWith("*-1");
+});
+
+test.each([false, true])(
+  "a proxy's client may wait for longer than its session lives (crash: %p)",
+  async (crashes) => {
+    const [leader] = cluster.leaderFirst;
+    const worker = open("proxy");
+    worker.send("BLMOVE jobs taken LEFT LEFT 0");
+    const { index } = leader.group!.ops.applied;
+    for (let ms = 0; ms <= PROXY_SESSION_LIFE_MS; ms += PAUSE_MS) await cluster.pause(PAUSE_MS);
+    expect(leader.group!.ops.applied.index).toBe(index);
+    if (crashes) leader.crash(false, "for the test");
+    open("proxy").send("RPUSH jobs job");
+    await cluster.pause(10_000);
+    expect(worker.output).toBe("$3\r\njob\r\n");
+    expect(cluster.proxyMoves > 0).toBe(crashes);
+  },
+);
