@@ -167,7 +167,7 @@ export class Transactions {
   }
 
   /** Lets a proxy's client watch the keys that it has watched at another node. */
-  resumeWatches(session: Session, keys: readonly WatchedSince[]): Watches {
+  resumeWatches(session: Session, keys: readonly WatchedSince[], seenPosition: number): Watches {
     const watches = session.watches = new Watches(this.watchers);
     // Check the permissions again, because a node trusts no proxy.
     const permitted = keys.filter(({ db, key }) =>
@@ -176,7 +176,7 @@ export class Transactions {
       this.#options.access.refusal(session, WATCH, ["WATCH", key], db) === undefined
     );
     watches.isUncertain = permitted.length < keys.length;
-    this.#history.resume(watches, permitted);
+    this.#history.resume(watches, permitted, seenPosition);
     return watches;
   }
 

@@ -299,7 +299,8 @@ export class ProxiedSession extends RespSession {
     this.#tunnel.attempt.isRestoring = false;
     if (flags & FLAG.broken && this.transaction !== undefined) this.transaction.isBroken = true;
     if (flags & FLAG.watches) {
-      this.#lastAnswered = { ...this.#lastAnswered, watches: this.#proxiedWatches.restore(this) };
+      const watches = this.#proxiedWatches.restore(this, this.#tunnel.hello.position ?? 0);
+      this.#lastAnswered = { ...this.#lastAnswered, watches };
     }
     this.#tunnel.attempt.invalidate(this);
     if (this.type === "pubsub") this.#resumeMessages();

@@ -39,10 +39,17 @@ export class ProxiedWatches {
     return true;
   }
 
-  /** Lets a session that has moved here watch the keys of the received items. */
-  restore(session: Session): Watches {
+  /**
+   * Lets a session that has moved here watch the keys of the received items. `seenPosition`: how
+   * far its client has seen the log.
+   */
+  restore(session: Session, seenPosition: number): Watches {
     const keys = this.#items.flatMap((item) => keyOf(item) ?? []);
-    const watches = this.#described = this.#server.transactions.resumeWatches(session, keys);
+    const watches = this.#described = this.#server.transactions.resumeWatches(
+      session,
+      keys,
+      seenPosition,
+    );
     watches.isDirty = this.#items.includes(CHANGED);
     // A node describes no keys before version 14.
     watches.isUncertain ||= this.#items.length === 0 || this.#items.includes(UNCERTAIN);

@@ -54,13 +54,14 @@ export class WatchHistory {
     this.#options = options;
   }
 
-  /** Watches keys that a client has watched at another node. */
-  resume(watches: Watches, keys: readonly WatchedSince[]): void {
+  /** Watches keys that a client has watched at another node, where it has seen `seenPosition`. */
+  resume(watches: Watches, keys: readonly WatchedSince[], seenPosition: number): void {
     const { whenReached, fatal } = this.#options;
     watches.addUnobserved(keys);
     watches.beginCheck();
-    // A node that is behind has yet to apply changes that precede the WATCH.
-    const position = keys.reduce((latest, each) => Math.max(latest, each.position), 0);
+    // A node that is behind has yet to apply changes that precede the WATCH, and later changes that
+    // the client knows of.
+    const position = keys.reduce((latest, each) => Math.max(latest, each.position), seenPosition);
     whenReached(position).then((isReached) => {
       watches.observe();
       watches.position = Math.max(watches.position, position);
