@@ -122,7 +122,7 @@ export class HttpApp {
       ? this.answer(request)
       : this.#countResponse(this.#parts.responses.refusal(ONLY_PROBES));
 
-  /** Ends all event streams. Resolves when all earlier requests are answered. */
+  /** Ends the event streams that cannot move. Resolves when all earlier requests are answered. */
   stop(): Promise<void> {
     this.#parts.streams.close();
     this.#parts.cluster.stop();

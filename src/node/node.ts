@@ -539,6 +539,7 @@ export class Node implements RunningServer {
     await connections?.channels.kept.seal();
     await finish(/* withSubscribers */ true);
     await sleep(clock, group?.ops.shards.isSharded ? OTHER_SHARDS_MS : 5);
+    this.#http?.moveStreams();
     for (const listener of listeners) listener.closeAll();
     if (group === undefined || connections === undefined) return;
     group.beginStop();

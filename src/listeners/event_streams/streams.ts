@@ -92,10 +92,15 @@ export class EventStreams {
     return this.#streams.size + tenantStreams >= this.#options.streamsMax ? TOO_MANY : undefined;
   }
 
-  /** Ends all streams with an event that gives the reason. New streams are refused. */
+  /**
+   * Ends the streams with an event that gives the reason, except those that a proxy can move. New
+   * streams are refused.
+   */
   close(): void {
     this.#isClosed = true;
-    for (const stream of [...this.#streams.keys()]) stream.finish(STOPPING_REASON);
+    for (const stream of [...this.#streams.keys()]) {
+      if (stream.movable === undefined) stream.finish(STOPPING_REASON);
+    }
   }
 
   /**

@@ -57,6 +57,8 @@ export class HttpConnection implements ClientConnection {
   readonly createdAtMs: number = SYSTEM_CLOCK.monotonicMs();
   /** The number of timeout checks since the connection made progress. The server increases it. */
   idleChecks = 0;
+  /** Whether the response is an event stream that a proxy may continue at another node. */
+  hasMovableStream = false;
   readonly attempt: ClientConnection["attempt"];
   readonly adopt: ClientConnection["adopt"];
   onEnd: ClientConnection["onEnd"];
@@ -252,6 +254,7 @@ export class HttpConnection implements ClientConnection {
       : this.#isProxyStopping || this.#reader.isInBody || movable !== undefined;
     const staysOpen = keepsAlive && !isUnframed && !mustClose && this.#reader.skipBody();
     this.#isLastResponse = !staysOpen;
+    this.hasMovableStream = movable !== undefined;
     // Keep reading even past an unread body, because an event stream must notice a disconnect.
     if (this.#isLastResponse) this.throttle();
     this.idleChecks = 0;

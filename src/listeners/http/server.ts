@@ -64,6 +64,8 @@ export class HttpServer {
   readonly #connections: OpenConnections<HttpConnection>;
   /** The connections that may have buffers. Idle ones are removed when the buffers are counted. */
   readonly #active = new Set<HttpConnection>();
+  /** The event streams that outlast `stop`, because their proxies will move them. */
+  #movableStreams: readonly HttpConnection[] = [];
   readonly #shared: HttpShared;
   readonly #checkMs: number;
   #date = { second: 0, text: "" };
@@ -121,10 +123,14 @@ export class HttpServer {
 
   /**
    * Stops accepting connections and waits for pending requests, until `graceEnded` settles or for
-   * at most 5 s. Then closes the remaining connections, mostly streams.
+   * at most 5 s. Then closes the remaining connections, mostly streams. The event streams that a
+   * proxy can move stay open until `abortAll`.
    */
   async stop(graceEnded?: () => Promise<unknown>): Promise<void> {
     this.#isStopping = true;
+    const movable = [...this.#connections].filter((each) => each.hasMovableStream);
+    for (const connection of movable) this.#connections.delete(connection);
+    this.#movableStreams = this.#movableStreams.concat(movable);
     const closed = new Promise<void>((resolve) => {
       if (this.#listener !== undefined) this.#listener.close(() => resolve());
       else if (this.#connections.size > 0) this.#onEmpty = resolve;
@@ -138,14 +144,14 @@ export class HttpServer {
     for (const connection of this.#connections) connection.endIfIdle();
     const finished = Promise.race(graceEnded === undefined ? [closed] : [closed, graceEnded()]);
     await within(SYSTEM_CLOCK, STOP_GRACE_MS, finished, () => {}).catch(() => {});
-    this.abortAll();
+    for (const connection of this.#connections) connection.abort();
     await closed;
     this.#connections.stop();
   }
 
   /** Closes all connections immediately. */
   abortAll(): void {
-    for (const connection of this.#connections) connection.abort();
+    for (const connection of [...this.#connections, ...this.#movableStreams]) connection.abort();
   }
 
   accept(socket: StreamSocket): void {

@@ -143,7 +143,8 @@ export class HttpGateway {
 
   /**
    * Ends the event streams, accepts no more requests, and waits for those in progress. A client
-   * that does not read the rest of its stream is disconnected.
+   * that does not read the rest of its stream is disconnected. The streams that a proxy can move
+   * continue until `moveStreams`.
    */
   stop(): Promise<void> {
     // The first call ends the streams now. A later call waits for the requests then in progress.
@@ -152,6 +153,11 @@ export class HttpGateway {
     const readersStopped = this.#backupReaders.map((reader) => reader?.stop());
     const serversStopped = this.#servers.map((server) => server.stop(responsesSent));
     return Promise.all([...readersStopped, ...serversStopped]).then(() => {});
+  }
+
+  /** Call it after `stop`. Proxies continue the remaining event streams from their last cursors. */
+  moveStreams(): void {
+    this.#servers[0].abortAll();
   }
 
   /** Like `stop`, but closes all connections without waiting for their responses. */

@@ -175,6 +175,9 @@ test("a single node resumes its subscribers after a stop, and closes them after 
   const network = await Network.to(node.port);
   const front = await startProxy([network.port], ["--request-timeout=200ms"]);
   const listener = await subscribe(front.port, ["SUBSCRIBE", "__keyevent@0__:expired"]);
+  const stream = await readEvents(front, "/subscribe/__keyevent@0__:expired");
+  const earlyChanges = await readEvents(front, "/changes");
+  await until(() => stream.payloads.shift() !== undefined, "the subscription");
   await (await RespClient.open(node.port)).command("SET", "timer", "v", "PX", "1500");
   network.isDown = true;
   await node.stop();
@@ -186,17 +189,21 @@ test("a single node resumes its subscribers after a stop, and closes them after 
   await until(async () => await admin.command("DBSIZE") === 0, "the expiry");
   await admin.command("PUBLISH", "__keyevent@0__:expired", "early");
   network.isDown = false;
-  await until(() => listener.hasEnded || listener.payloads.length === 2, "the events");
-  expect(listener.payloads).toEqual(["timer", "early"]);
+  for (const each of [listener, stream]) {
+    await until(() => each.hasEnded || each.payloads.length === 2, "the events");
+    expect(each.payloads.map((text) => text.split(",").at(-1))).toEqual(["timer", "early"]);
+  }
   const { payloads } = await changes;
   await admin.command("SET", "later", "v");
   await until(() => payloads.some((each) => each.includes("later")), "the change");
+  await until(() => earlyChanges.hasEnded || earlyChanges.payloads.length === 3, "all changes");
+  expect(earlyChanges.payloads.map((each) => JSON.parse(each).kind))
+    .toEqual(["set", "expired", "set"]);
 
-  const stream = await readEvents(front, "/subscribe/news");
   await restarted.kill9();
   await startBalsa({ data: node.data, args });
   await until(() => listener.hasEnded && stream.hasEnded, "the ends");
-  expect(stream.payloads[1]).toStartWith("error,news,");
+  expect(stream.payloads[2]).toStartWith("error,__keyevent@0__:expired,");
 });
 
 test("a stopping proxy ends a subscription over HTTP with an error", async () => {

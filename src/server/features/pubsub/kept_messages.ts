@@ -409,7 +409,10 @@ export class KeptMessages {
   async seal(): Promise<void> {
     if (memberIds(this.#options.configuration()).length > 1 || this.#leases.isEmpty) return;
     this.#phase = "sealed";
-    await Promise.all(this.#leases.tenants.map((tenant) => this.whenDelivered(tenant)));
+    await Promise.all(this.#leases.tenants.map(async (tenant) => {
+      await this.whenDelivered(tenant);
+      this.#options.hubs.get(tenant)?.reportCursor();
+    }));
   }
 
   /** Sends the messages of this iteration of the event loop, and advances the cursors if due. */
