@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
+import { optionName } from "../parse.ts";
 
 /** The seconds since a key's last use, and Redis's logarithmic counter of its uses. */
 export interface UseOfKey {
@@ -22,8 +23,9 @@ export const USE_UNKNOWN: ErrorReply = err(
 /** For a read whose client is at another node. */
 export const NO_USE_KNOWN: KeyUseElsewhere = { find: () => USE_UNKNOWN };
 
-/** Whether the command with this name reports the use of a key. */
-export function isUseCommand(name: string): boolean {
+/** Whether a request reports the use of the key in its third argument. */
+export function isUseCommand(name: string, argv: readonly Bytes[]): boolean {
+  if (name === "debug") return argv.length === 3 && optionName(argv[1]) === "object";
   return name === "object|idletime" || name === "object|freq";
 }
 

@@ -29,6 +29,7 @@ import { murmurHash64 } from "../hyperloglogs/murmur_hash.ts";
 import { valueOf } from "../keys/dump.ts";
 import { encodingOf } from "../keys/encoding.ts";
 import type { LocalContext, NodeView } from "../local_context.ts";
+import { idleSecondsOf } from "../keys/use_elsewhere.ts";
 import { optionName } from "../parse.ts";
 import type { DumpedValue } from "../rdb/value.ts";
 import { writeValue } from "../rdb/write.ts";
@@ -189,12 +190,14 @@ function digestOf({ ops, db }: DataContext, value: DumpedValue): Bytes {
 function debugObject(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.findSilently(argv[2]);
   if (record === undefined) return NO_SUCH_KEY;
+  const idleS = idleSecondsOf(context.ops, context.db, argv[2], context.keyUseElsewhere);
+  if (idleS instanceof ErrorReply) return idleS;
   // The length does not include the type byte.
   const length = writeValue(valueOf(context, argv[2], record)).length - 1;
   const encoding = encodingOf(context, argv[2], record);
   return new Status(
     `Value at:0x0 refcount:1 encoding:${encoding} serializedlength:${length} ` +
-      `lru:0 lru_seconds_idle:${context.ops.idleSeconds(context.db, argv[2])}`,
+      `lru:0 lru_seconds_idle:${idleS}`,
   );
 }
 

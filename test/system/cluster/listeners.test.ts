@@ -132,13 +132,15 @@ test("a key that is read at one node is in use at all", async () => {
       key,
     ]];
     const replies = await client.pipeline([...ways, ["MULTI"], ...ways, ["EXEC"]]);
-    return [...replies.slice(0, 3), ...replies.at(-1) as number[]].map((each) => Number(each) >= 2);
+    const debugged = String(await client.command("DEBUG", "OBJECT", key)).split("idle:")[1];
+    return [...replies.slice(0, 3), ...replies.at(-1) as number[], debugged]
+      .map((each) => Number(each) >= 2);
   };
   await sleep(4100);
-  expect(await idleTimesOf("read")).toEqual(Array(6).fill(true));
+  expect(await idleTimesOf("read")).toEqual(Array(7).fill(true));
   await reader.command("GET", "read");
-  expect(await idleTimesOf("read")).toEqual(Array(6).fill(false));
-  expect(await idleTimesOf("idle")).toEqual(Array(6).fill(true));
+  expect(await idleTimesOf("read")).toEqual(Array(7).fill(false));
+  expect(await idleTimesOf("idle")).toEqual(Array(7).fill(true));
   expect(textOf(await client.command("EVAL_RO", script.replace("KEYS", "ARGV"), "0", "idle")))
     .toMatch(/^ERR The key's use at the other nodes is unknown/);
 

@@ -99,7 +99,7 @@ export class PeerKeyUse implements Rule {
 
   check({ session, command, argv }: ClientRequest): Verdict {
     const { name } = command;
-    const mayAsk = name === "exec" || name === "idempotent" || isUseCommand(name) ||
+    const mayAsk = name === "exec" || name === "idempotent" || isUseCommand(name, argv) ||
       (command.path !== "local" && command.runsScript);
     if (!mayAsk) return "run";
     const report = session.keyUseElsewhere as Report | undefined;
@@ -131,7 +131,7 @@ export class PeerKeyUse implements Rule {
     { command, argv: request, db }: QueuedCommand,
   ): readonly Key[] {
     const args = withoutWrappers(request);
-    if (isUseCommand(command.name)) return [[db, args[2]]];
+    if (isUseCommand(command.name, args)) return [[db, args[2]]];
     if (!runsScript(command, args)) return NO_KEYS;
     // `[IDEMPOTENT key ttl-ms] EVAL script numkeys key… arg…`, and likewise the others.
     const argv = command.name === "idempotent" ? args.slice(3) : args;

@@ -41,7 +41,7 @@ function resolveRead(argv: readonly Bytes[]): RunnableCommand | ErrorReply {
 /** Whether any node can run a read from its arguments alone. */
 export function runsAnywhere(command: RunnableCommand, argv: readonly Bytes[]): boolean {
   // Only the client's node has asked all members for their use of the key.
-  if (command.path !== "read" || isUseCommand(command.name)) return false;
+  if (command.path !== "read" || isUseCommand(command.name, argv)) return false;
   const resolved = resolveRead(argv);
   return !(resolved instanceof ErrorReply) && asReader(resolved, argv).path === "read";
 }
