@@ -1,5 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { DataCommand } from "../../../commands/command.ts";
+import { resolve } from "../../../commands/table.ts";
 import { ErrorReply } from "../../../resp/reply.ts";
 import { type TenantId, tenantOf } from "../../../storage/databases.ts";
 import type { TouchKind } from "../../../storage/metadata/change_recorder.ts";
@@ -159,7 +160,7 @@ export function mayUse(logged: LoggedCommand, db: number, keys: readonly Bytes[]
 }
 
 /** Takes each argument for a key, which is faster than finding the keys, and misses none. */
-function reachOf({ db, argv, command }: LoggedCommand): Reach {
+function reachOf({ argv, command }: LoggedCommand): Reach {
   // A command that was cancelled has no arguments.
   if (argv.length === 0) return NO_KEYS;
   if (argv[0] === EXEC_NAME) {
@@ -170,10 +171,12 @@ function reachOf({ db, argv, command }: LoggedCommand): Reach {
   // The keys of a chunk are not known.
   if (resolved instanceof ErrorReply) return "all";
   if (resolved === WAITING) return NO_KEYS;
-  if (resolved.name === "idempotent") {
-    // The wrapped command follows the name and two arguments.
-    return reachOf({ db, argv: withoutWrappers(argv).slice(3) });
-  }
-  if (resolved.runsScript) return "tenant";
-  return resolved.changesOnlyKeys || resolved.path === "read" ? argv : "all";
+  // The command that IDEMPOTENT wraps follows its name and two arguments. Nothing has checked that
+  // command yet, so it must not be decoded as an internal one.
+  const running = resolved.name === "idempotent"
+    ? resolve(withoutWrappers(argv).slice(3))
+    : resolved;
+  if (running instanceof ErrorReply || running.path === "local") return NO_KEYS;
+  if (running.runsScript) return "tenant";
+  return running.changesOnlyKeys || running.path === "read" ? argv : "all";
 }
