@@ -340,8 +340,8 @@ export class Server {
 
   /** On the leader, blocks a write that would only wait, without a log entry. Else returns false. */
   #blockUnlogged(pending: Pending): boolean {
-    const { leadership, reads, writes } = this.#group;
-    const waiting = leadership.isLeader ? reads.noops.idleWait(pending) : undefined;
+    const { leadership, reads, writes, time } = this.#group;
+    const waiting = leadership.isLeader ? reads.noops.idleWait(pending, time.nowMs()) : undefined;
     const unapplied = waiting && writes.unapplied;
     return unapplied !== undefined &&
       this.#connections.blocking.blockUnlogged(pending, waiting!, unapplied);

@@ -46,3 +46,29 @@ test.each([false, true])(
     expect(cluster.proxyMoves > 0).toBe(crashes);
   },
 );
+
+test("a consumer that polls with BLOCK does not count as idle", async () => {
+  const worker = open("leader");
+  worker.send("XGROUP CREATE jobs group $ MKSTREAM");
+  for (let poll = 0; poll < 8; poll++) {
+    worker.send("XREADGROUP GROUP group worker BLOCK 500 STREAMS jobs >");
+  }
+  worker.send("XINFO CONSUMERS jobs group");
+  await cluster.until(() => worker.output.includes("inactive"));
+  expect(Number(/idle\r\n:(\d+)/.exec(worker.output)![1])).toBeLessThan(2000);
+});
+
+test.each(["leader", "follower"] as const)(
+  "IDEMPOTENT around the name of an internal command only gets an error, at the %s",
+  async (route) => {
+    const worker = open("leader");
+    worker.send("BLPOP jobs 0");
+    await cluster.pause(500);
+    const client = open(route);
+    client.send(String.raw`IDEMPOTENT id 1000 "\x00as" default GET key`);
+    client.send("RPUSH jobs job");
+    await cluster.pause(2000);
+    expect(client.output).toMatch(/^-ERR .*\r\n:1\r\n$/);
+    expect(worker.output).toEndWith("job\r\n");
+  },
+);

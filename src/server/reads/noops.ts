@@ -87,9 +87,12 @@ export class Noops {
       !this.#source.isFollowing;
   }
 
-  /** How a blocking write would wait without any effect on the current local data, if it would. */
-  idleWait({ db, command, argv }: Pending): Waiting | undefined {
-    return this.#inspect(db, (context) => {
+  /**
+   * How a blocking write would wait without any effect on the current local data, if it would.
+   * `nowMs` is the current log time, because no second check follows.
+   */
+  idleWait({ db, command, argv }: Pending, nowMs: number): Waiting | undefined {
+    return this.#inspect(db, nowMs, (context) => {
       const waiting = command.waiting?.idleWait?.(context, argv);
       return context.hasSeenExpired ? undefined : waiting;
     });
@@ -98,15 +101,17 @@ export class Noops {
   /** The reply of a write that would not change the current local data, or else `NOT_A_NOOP`. */
   #firstCheck({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): Reply {
     if (argv.length > TRIED_ARGUMENTS_MAX) return NOT_A_NOOP;
-    const reply = this.#inspect(db, (context) => this.#noopReplyOf(command, context, argv));
+    const { logTimeMs } = this.#ops.applied;
+    const check = (context: DataContext) => this.#noopReplyOf(command, context, argv);
+    const reply = this.#inspect(db, logTimeMs, check);
     return reply === undefined || bytes > TRIED_BYTES_MAX ? NOT_A_NOOP : reply;
   }
 
   /** Runs a check of the current local data. Returns undefined if the check could not finish. */
-  #inspect<T>(db: number, check: (context: DataContext) => T): T | undefined {
+  #inspect<T>(db: number, nowMs: number, check: (context: DataContext) => T): T | undefined {
     const { applied, misses } = this.#ops;
     const context = this.#context;
-    context.beginEntry(applied);
+    context.beginEntry(applied, nowMs);
     context.beginCommand(db);
     try {
       if (!misses.isSlow) return check(context);
