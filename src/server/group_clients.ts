@@ -84,7 +84,7 @@ export class GroupClients {
   };
 
   /** Sends a read to the log, because it cannot be answered at its read index. */
-  readonly toLog = (pending: Pending): void => this.#loop.server.sendToLog(pending);
+  readonly toLog = (pending: Pending): void => void this.#loop.server.sendToLog(pending);
 
   /** Records the duration of an expiry pass. */
   readonly recordExpiryPass = (durationMs: number): void =>

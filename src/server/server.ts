@@ -363,9 +363,9 @@ export class Server {
 
   /**
    * Queues a command that has begun for the next entry. With `mayLoadData`, it first waits for its
-   * data on a slow disk.
+   * data on a slow disk. Returns the command as it is queued, which may be a copy.
    */
-  sendToLog(pending: Pending, mayLoadData = true): void {
+  sendToLog(pending: Pending, mayLoadData = true): Pending {
     const { writes, coldWrites } = this.#group;
     pending.session.loggedBegins(/* isRead */ pending.command.path === "read");
     if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
@@ -378,6 +378,7 @@ export class Server {
       this.admission.reservations.onLargeWrite(pending);
     }
     this.#options.scheduler.schedule();
+    return pending;
   }
 
   /** Adds the user to a write that may block, so that all nodes can check it when it wakes. */

@@ -1,7 +1,7 @@
 // Blocked clients that only the leader knows, in simulated time.
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { PROXY_SESSION_LIFE_MS } from "../../src/constants.ts";
-import { DistantCluster, type Route } from "./distant_cluster.ts";
+import { DistantCluster, type Route, TRIP_MS } from "./distant_cluster.ts";
 
 const PAUSE_MS = 30_000;
 let cluster: DistantCluster;
@@ -15,6 +15,7 @@ function open(route: Route) {
     output: "",
     isClosed: false,
     send: (line: string) => socket.write(`${line}\r\n`),
+    close: () => socket.destroy(),
   };
   socket.on("data", (chunk) => client.output += chunk);
   socket.on("close", () => client.isClosed = true);
@@ -70,5 +71,28 @@ test.each(["leader", "follower"] as const)(
     await cluster.pause(2000);
     expect(client.output).toMatch(/^-ERR .*\r\n:1\r\n$/);
     expect(worker.output).toEndWith("job\r\n");
+  },
+);
+
+test.each([false, true])(
+  "a paused leader sends the next one only the waits of connected clients (has left: %p)",
+  async (hasLeft) => {
+    const [leader] = cluster.leaderFirst;
+    const worker = open("leader");
+    const producer = open("follower");
+    worker.send("BLMOVE jobs taken LEFT LEFT 0");
+    await cluster.pause(500);
+    leader.process!.freeze();
+    await cluster.until(() => cluster.leaderCount > 1);
+    producer.send("RPUSH jobs job");
+    await cluster.until(() => producer.output.endsWith("\n"));
+    // The close arrives after the node has stepped down, while it still reads its sockets (A3).
+    if (hasLeft) worker.close();
+    await cluster.pause(TRIP_MS / 4);
+    leader.process!.unblock();
+    await cluster.pause(5000);
+    producer.send("LLEN taken");
+    await cluster.pause(500);
+    expect(producer.output).toBe(`:1\r\n:${hasLeft ? 0 : 1}\r\n`);
   },
 );

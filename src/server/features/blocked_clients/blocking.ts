@@ -64,8 +64,11 @@ export interface BlockingOptions {
   readonly isDurable: () => boolean;
   /** Resolves to true once this node has applied all writes that were answered before the call. */
   readonly catchUp: () => Promise<boolean>;
-  /** Sends the command of an unlogged wait to the log, ahead of all later commands. */
-  readonly logWait: (pending: Pending) => void;
+  /**
+   * Sends the command of an unlogged wait to the log, ahead of all later commands. Returns the
+   * command as it is queued.
+   */
+  readonly logWait: (pending: Pending) => Pending;
 }
 
 /** An unlogged wait that was sent to the log, and is not applied yet. */
@@ -199,14 +202,19 @@ export class Blocking implements LocalBlocking {
     const { clock, requestTimeoutMs, logWait } = this.#options;
     const { session } = pending;
     timer?.cancel();
+    const startMs = clock.monotonicMs();
+    const queued = logWait({ ...pending, startMs, deadlineMs: startMs + requestTimeoutMs });
     const onApplied: (() => void)[] = [];
     const blocked: Blocked = session.blocked = {
-      end: (kind) =>
-        new Promise((settle) => onApplied.push(() => settle(session.blocked?.end(kind) ?? false))),
+      end: (kind) => {
+        // If the command has not been sent yet, it must not take data for a client that has left.
+        if (kind === "gone") queued.isWithdrawn = true;
+        return new Promise((settle) =>
+          onApplied.push(() => settle(session.blocked?.end(kind) ?? false))
+        );
+      },
     };
     this.#sentWaits.set(session, { sinceMs, blocked, onApplied });
-    const startMs = clock.monotonicMs();
-    logWait({ ...pending, startMs, deadlineMs: startMs + requestTimeoutMs });
   }
 
   /** The session's command is now blocked in the log, or has ended. */

@@ -51,7 +51,10 @@ function prepare(): void {
     whenDurable: (run) => run(),
     isDurable: () => true,
     catchUp: () => Promise.resolve(true),
-    logWait: ({ argv }) => enqueued.push(argv),
+    logWait: (pending) => {
+      enqueued.push(pending.argv);
+      return pending;
+    },
     enqueue: ({ argv }) => enqueued.push(argv),
   });
 }
