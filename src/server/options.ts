@@ -71,7 +71,7 @@ export interface GroupOptions {
 
 /** What the node gives the loop: the options of the group, and those of the clients' side. */
 export interface LoopOptions extends GroupOptions {
-  /** Follows `config`. */
+  /** The limits in `config` as numbers, which are updated when a parameter changes. */
   readonly limits: Limits;
   readonly deliveredFile: Pick<DeliveredFile, "read" | "write">;
   readonly shardLinks: ShardLinks;
@@ -82,12 +82,12 @@ export interface LoopOptions extends GroupOptions {
   readonly status: () => ClusterStatus;
   readonly observer?: CommandObserver;
   readonly audit?: AuditLog;
-  /** See ServeConfig. */
+  /** Whether clients beyond loopback may connect without a password. */
   readonly isInsecure?: boolean;
   readonly passwordAlias?: PasswordAlias;
   /** Calls `turn` once all sockets that are ready now have been read: see `nextTurn`. */
   schedule(turn: () => void, sliceMs?: number): void;
-  /** Cancels a pending turn after a stop, because it would find the storage closed. */
+  /** Whether the node has stopped. A scheduled turn is then skipped, because the storage is closed. */
   readonly isStopped?: () => boolean;
   /** The view of this node for local commands. */
   node(): NodeView;

@@ -202,10 +202,10 @@ export class Settings {
         noEffectWarning({ name: "replicaof", reason: "a REPLICAOF command overrides it" }),
       );
     }
-    for (const { name, start, counts } of config.overridden()) {
+    for (const { name, start, inUse } of config.overridden()) {
       const fields = name === "masterauth"
         ? { parameter: name }
-        : { parameter: name, start, counts };
+        : { parameter: name, start, counts: inUse };
       logger.warn("settings made by CONFIG SET override those given at this start", fields);
     }
     const atStart = config.text(PASSWORD);
@@ -309,8 +309,10 @@ export class Settings {
       if (config.text(parameter.name) !== value) return [];
       return [{ parameter, value: this.#replicatedValue(parameter.name) ?? formerValues[i] }];
     }));
-    const isOurs = (name: Bytes, i: number) => this.#nodeSettings.values.get(name) === own[i][1];
-    const restoreError = this.#persistNodeValues(formerOwn.filter(([name], i) => isOurs(name, i)));
+    const restoreError = this.#persistNodeValues(formerOwn.filter(([name], i) => {
+      const [, valueSetHere] = own[i];
+      return this.#nodeSettings.values.get(name) === valueSetHere;
+    }));
     if (restoreError === undefined) return reply;
     return unknownOutcome(`Some values remain set: ${restoreError.text}`);
   }

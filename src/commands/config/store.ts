@@ -160,14 +160,13 @@ export class ConfigStore {
   overridden(): readonly {
     readonly name: string;
     readonly start: Bytes;
-    /** The value in use. */
-    readonly counts: Bytes;
+    readonly inUse: Bytes;
   }[] {
     return [...this.#atStart].flatMap(([parameter, start]) => {
       const wasGiven = this.#givenAtStart.has(parameter) ||
         start !== canonical(parameter, parameter.value);
-      const counts = this.#valueOf(parameter);
-      return wasGiven && counts !== start ? [{ name: parameter.name, start, counts }] : [];
+      const inUse = this.#valueOf(parameter);
+      return wasGiven && inUse !== start ? [{ name: parameter.name, start, inUse }] : [];
     });
   }
 

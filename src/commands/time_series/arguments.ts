@@ -131,6 +131,7 @@ export function parseSettings(options: Options): Partial<SeriesSettings> {
   const settings: Partial<SeriesSettings> = {};
   const retentionMs = options.integer("retention", "Couldn't parse RETENTION");
   if (retentionMs !== undefined) {
+    // Unlike the error for a value that is not an integer, this one has no "ERR" prefix.
     if (retentionMs < 0) refuse(new ErrorReply("TSDB: Couldn't parse RETENTION"));
     settings.retentionMs = Math.min(retentionMs, TIME_MAX);
   }
@@ -148,6 +149,7 @@ export function parseSettings(options: Options): Partial<SeriesSettings> {
   if (encoding !== undefined && encoding !== "compressed" && encoding !== "uncompressed") {
     refuse("unknown ENCODING parameter");
   }
+  // This finds both the value of ENCODING and the keyword UNCOMPRESSED on its own.
   if (options.has("uncompressed")) settings.isCompressed = false;
   const policy = parsePolicy(options, "duplicate_policy");
   if (policy !== undefined) settings.policy = policy;

@@ -13,6 +13,10 @@ import { NO_MEMORY_IN_TIME } from "../../server/errors.ts";
 
 /** The memory of a parsed item besides its text. */
 const ITEM_BYTES = 64;
+/** An array or an object takes the memory of this many items, besides being an item itself. */
+const CONTAINER_ITEMS = 4;
+/** The estimate stops here, because the parser refuses more than JSON_ITEMS_MAX items. */
+const ESTIMATED_ITEMS_MAX = (1 + CONTAINER_ITEMS) * JSON_ITEMS_MAX;
 const COMMA = 0x2c;
 const BRACKET = 0x5b;
 const BRACE = 0x7b;
@@ -28,8 +32,8 @@ export interface BodyLimits {
 }
 
 /**
- * How many times its size a body needs in memory while it is parsed. Decoded text may need two
- * bytes per input byte.
+ * How many times its size a body needs in memory while it is parsed, by its `BodyKind`. `utf16` is
+ * for JSON in any other encoding than UTF-8. Decoded text may need two bytes per input byte.
  */
 const MEMORY_FACTORS = { value: 2, commands: 2, json: 4, utf16: 7 } as const;
 
@@ -132,6 +136,7 @@ export class BodyReader {
       if (performance.now() - startMs > allowedMs) finish(TOO_SLOW);
     }, Math.min(1000, timeoutMs));
     holder.movedBytes = () => isOver ? undefined : bytes;
+    // The memory queue calls this when a wait ends. `receive` resumes a body that `take` has paused.
     holder.proceed = (hasSpace) => {
       if (!hasSpace) finish(NO_MEMORY);
       else if (body.pause !== undefined) body.receive(receiver);
@@ -169,12 +174,12 @@ function parsedBytes(body: Buffer, kind: BodyKind): number {
   return factor * body.length + estimateItems(body) * ITEM_BYTES;
 }
 
-/** Estimates the number of items in a JSON text. An array or an object counts as four more. */
+/** Estimates the memory of a parsed JSON text, as a number of items. */
 function estimateItems(body: Buffer): number {
   let items = 0;
-  for (let at = 0; at < body.length && items < 5 * JSON_ITEMS_MAX; at++) {
+  for (let at = 0; at < body.length && items < ESTIMATED_ITEMS_MAX; at++) {
     if (body[at] === COMMA) items++;
-    else if (body[at] === BRACKET || body[at] === BRACE) items += 4;
+    else if (body[at] === BRACKET || body[at] === BRACE) items += CONTAINER_ITEMS;
     else if (body[at] === QUOTE) at = closingQuote(body, at);
   }
   return items;

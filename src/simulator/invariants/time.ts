@@ -6,7 +6,10 @@ const LEADER_CHANGE_LAG_MS = 400;
 const TOLERANCE_MS = 25;
 /** A restart may move log time by this much: smaller changes are not persisted. */
 const RESTART_ERROR_MS = 50;
-/** Nodes that know log time may stay this far from a leader that had to guess it. */
+/**
+ * After a leader has guessed log time, another node may keep its own log time if the two differ by
+ * at most this much.
+ */
 const GUESS_ERROR_MS = 500;
 
 /** How far an entry's timestamp was from the true time. */
@@ -21,7 +24,7 @@ interface LagSample {
  * than their TTL, or for longer.
  */
 export class TimeInvariants {
-  /** How far clocks drift apart, as a share. */
+  /** The most by which clocks drift apart, as a fraction of the elapsed time. */
   drift = 0;
   /** The delay between regions. A node learns log time this much later, and may then lead. */
   distanceMs = 0;
@@ -29,13 +32,16 @@ export class TimeInvariants {
   readonly timestamps: Map<number, number> = new Map();
   readonly #violate: Violate;
   #start: { readonly logTimeMs: number; readonly atMs: number } | undefined;
-  /** Leaders of earlier terms have another log time. */
+  /** Entries of earlier terms are not checked, because their log time precedes the last guess. */
   #termMin = 0;
   /** The term in which the present log time was guessed. */
   #guessTerm = 0;
   /** How far log time may be ahead of true time. */
   #aheadMsMax = TOLERANCE_MS + RESTART_ERROR_MS;
-  /** By term, because a leader that nobody hears keeps stamping entries beside its successor. */
+  /**
+   * The lag of each term's first entry. Terms are kept apart because a partitioned leader still
+   * timestamps entries while its successor does.
+   */
   readonly #firstSamples = new Map<number, LagSample>();
 
   constructor(violate: Violate) {
@@ -71,7 +77,8 @@ export class TimeInvariants {
     const firstSample = this.#firstSamples.get(term);
     if (firstSample === undefined) this.#firstSamples.set(term, { atMs, behindMs });
     const sinceMs = firstSample?.atMs ?? start.atMs;
-    // The first entries of a term may continue the time of others, whose clocks were ahead.
+    // A term may inherit the lag of any other term. Its first entry may add to that lag, because
+    // the new leader has learned log time from an entry that was delayed.
     const allowedLagMs = this.#mostBehindMs() +
       (firstSample === undefined ? LEADER_CHANGE_LAG_MS : 0);
     const roundTripMs = 2 * this.distanceMs;

@@ -179,7 +179,8 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   #endCommand(context: DataContext): void {
-    // Changes that no command has added, such as expiries and evictions, share no MULTI.
+    // Without commands, the remaining changes are expiries or evictions. Those are independent of
+    // each other, so they are not wrapped in one MULTI.
     const hasCommandEffects = this.#commands.length > 0;
     if (this.#touches.size > 0) {
       this.#addContents(context, /* isExpiryOnly */ false, /* isAlone */ !hasCommandEffects);
@@ -191,10 +192,11 @@ export class Effects implements EffectsView, TouchListener {
       this.#entryText += commands.join("");
       return;
     }
-    // A SELECT with one command needs no MULTI. Before version 6, as in Redis 7.0, the first SELECT
-    // also preceded MULTI.
-    const selectsFirst = commands.length <= 2 || this.#version < SINCE.redis88Replication;
-    if (selectsFirst && commands[0].startsWith(SELECT_PREFIX)) this.#entryText += commands.shift();
+    // A leading SELECT stays outside MULTI if only one command follows, which then needs no MULTI.
+    // Before version 6, as in Redis 7.0, a leading SELECT always stayed outside.
+    const isSelectOutside = commands[0].startsWith(SELECT_PREFIX) &&
+      (commands.length <= 2 || this.#version < SINCE.redis88Replication);
+    if (isSelectOutside) this.#entryText += commands.shift();
     const isSingleCommand = commands.length === 1;
     this.#entryText += isSingleCommand
       ? commands[0]
