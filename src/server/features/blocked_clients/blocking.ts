@@ -237,7 +237,9 @@ export class Blocking implements LocalBlocking {
     if (pending.isAbandoned || pending.session.closed) {
       client.isOver = true;
       this.#cancel(client, "gone");
-      return this.#endSentWait(pending.session);
+      // The session of an abandoned command may already have sent its next wait.
+      if (!pending.isAbandoned) this.#endSentWait(pending.session);
+      return;
     }
     this.#block(client, waiting.timeoutMs, (kind) => this.#cancel(client, kind));
     if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);

@@ -320,3 +320,14 @@ test("a held element of a client that has gone is put back, and not pushed again
     expect(enqueued).toEqual([["\0cancel", "1"]]);
   }
 });
+
+test("a late copy of an abandoned command does not unblock the session's next wait", () => {
+  const argv = ["BLPOP", "k", "0"];
+  const abandoned = { ...pendingOf(session, argv), isAbandoned: true };
+  const next = pendingOf(session, argv);
+  blocking.beginBlockable(next);
+  expect(blocking.blockUnlogged(next, new Waiting(["k"], 0), [])).toBe(true);
+  blocking.unloggedWaits.logAll();
+  blocking.onBlocked(1, abandoned, new Waiting(["k"], 0));
+  expect(session.blocked).toBeDefined();
+});
