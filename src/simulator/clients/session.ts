@@ -10,6 +10,7 @@ import {
   NilArray,
   PairsReply,
   PushReply,
+  QUEUED,
   type Reply,
   SetReply,
   Status,
@@ -259,7 +260,7 @@ export class SimSession extends Session implements ClientConnection {
       if (isError) return this.close();
       this.#recordWatches(operation);
     }
-    const hasRun = !isError && !operation.isTransactionPart;
+    const hasRun = !isError && !operation.isTransactionPart && reply !== QUEUED;
     const appliedIndex = this.node.group?.ops.applied.index ?? Infinity;
     if (hasRun) this.#workload.checkReadIndex(operation, appliedIndex);
     if (this.tracking !== undefined) this.#cacheReads(operation, reply);
