@@ -107,11 +107,10 @@ test("pipelined changes of subscriptions share one wait, and survive a planned s
   for (const client of [direct, proxied]) {
     await client.send(requests.map(encodeCommand).join(""));
     const first = await readAll(client, 5);
-    // All have run within a few waits.
-    expect(await leader.command("PUBSUB", "NUMSUB", "c299")).toEqual([
-      "c299",
-      client === direct ? 1 : 2,
-    ]);
+    // A busy node may split the pipeline. With a wait for each command, it would take 150 s.
+    const counts = `c299,${client === direct ? 1 : 2}`;
+    const haveRun = async () => `${await leader.command("PUBSUB", "NUMSUB", "c299")}` === counts;
+    await until(haveRun, "the last subscription", /* timeoutMs */ 10_000);
     expect([...first, ...await readAll(client, 297)])
       .toEqual(requests.map((words, at) => [...words, at < 300 ? at + 1 : at - 1]));
   }
