@@ -108,6 +108,11 @@ export const PROXY_FLAGS = {
     ...SERVE_FLAGS.drain,
     help: "after SIGTERM, fail /ready but serve clients for up to this long",
   },
+  "close-subscribers": {
+    kind: kinds.toggle(),
+    default: true,
+    help: "has no effect: a subscriber that may have missed messages is always closed",
+  },
   maxclients: {
     kind: kinds.integer("N", 1, 1_000_000),
     default: MAXCLIENTS_DEFAULT,
