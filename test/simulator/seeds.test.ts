@@ -1,4 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
+import { ScanControl } from "../../src/storage/verify/task.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { runSeeds } from "../../src/simulator/many.ts";
 import { simulate } from "../../src/simulator/simulation.ts";
@@ -23,6 +24,21 @@ test("the same seed gives the same trace, byte for byte", async () => {
     expect(first.trace.lines.length).toBeGreaterThan(50);
   }
 }, SLOW_MS);
+
+test(
+  "the progress of a scan of real files does not depend on the speed of the machine",
+  async () => {
+    const lastShareAt = async (stepMs: number) => {
+      let nowMs = 0;
+      using _ = spyOn(performance, "now").mockImplementation(() => nowMs += stepMs);
+      using progress = spyOn(ScanControl.prototype, "reportProgress");
+      await simulate({ seed: 50, nodes: 3, ticks: 500, real, selection: "verify" });
+      return progress.mock.lastCall![0];
+    };
+    expect(await lastShareAt(1)).toBe(await lastShareAt(0));
+  },
+  SLOW_MS,
+);
 
 // Even the salt of a log changes the size of its rows, and with it the moment at which it is full.
 test("a run draws nothing from the system's randomness", async () => {

@@ -292,7 +292,10 @@ export class RealMachine implements Machine {
       },
       scanState: async (task) => {
         await sleep(process.clock, 5);
-        return scanNow(this.driver, { ...task, bytesPerSecond: undefined });
+        const result = scanNow(this.driver, { ...task, bytesPerSecond: undefined });
+        // The scan reports its progress in steps of real time, and the node sends the last report.
+        new ScanControl(task.control).reportProgress(1);
+        return result;
       },
       writeRdb: async (task) => {
         await sleep(process.clock, 5);
