@@ -2,6 +2,7 @@ import type { DataCommand } from "../commands/command.ts";
 import { resolve } from "../commands/table.ts";
 import { ErrorReply } from "../resp/reply.ts";
 import { KeySet } from "../server/admission/key_set.ts";
+import { WAITING } from "../server/features/blocked_clients/waiting_commands.ts";
 import type { Operation } from "./clients/workload.ts";
 import type { OpenSession, World } from "./world.ts";
 
@@ -137,7 +138,13 @@ export class RequestDeadlines {
   #awaitsMemory(session: OpenSession): boolean {
     const { node, operations: [operation] } = session;
     if (operation.isTaken && !isRunningLocally(session)) return false;
-    return node.server?.budget.running.hasWaiters === true &&
+    if (node.server?.budget.running.hasWaiters !== true) return false;
+    // The steps of a local command, such as CONFIG SET, use memory in a session of their own.
+    const hasStep = [...node.group!.writes.outbox.held()]
+      .some(({ pending }) =>
+        pending.session.id === INNER_SESSION_ID && pending.command !== WAITING
+      );
+    return hasStep ||
       [...this.#world.unanswered].some((other) =>
         other !== session && other.node === node && other.pendingLog > 0
       );
