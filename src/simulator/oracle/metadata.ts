@@ -72,6 +72,10 @@ export class MetadataOracle {
     const reported = new Set(
       changes.map(({ kind, db, key }) => kind === "flush" ? db : `${db}/${key}`),
     );
+    // Keys that the reference does not model share the entry's quota of deletions.
+    if (changes.some(({ kind, db }) => kind === "expired" && db >= 2)) {
+      this.#reference.recordQuotaUsed(index, reported);
+    }
     const mayHaveChanged = this.#reference.changedBy(index);
     for (const key of mayHaveChanged) {
       if (reported.has(key) || reported.has(Number(key[0]))) continue;

@@ -98,6 +98,8 @@ export class Reference {
   readonly #expiredUndeleted = new Set<string>();
   /** By index: `#expiredUndeleted` at the start of that entry's commands, unless it was empty. */
   readonly #deferredByIndex = new Map<number, ReadonlySet<string>>();
+  /** The expiries whose deletion an entry has left to a later one. */
+  readonly #beyondQuota = new Set<Version>();
   /** The elements that blocking commands have popped. */
   readonly #blockedPops = new Set<Bytes>();
   /** Tokens of commands that were answered as not done. */
@@ -241,11 +243,24 @@ export class Reference {
 
   /**
    * Whether an entry may or may not delete an expired key. A deferred deletion happens when a
-   * command writes to the key, or else in the next entry that does not defer expiry.
+   * command writes to the key, or else in the next entry that neither defers expiry nor uses up its
+   * quota of deletions.
    */
   mayDeleteExpired(key: string, index: number): boolean {
-    return this.#deferredByIndex.get(index)?.has(key) === true &&
-      versionAt(this.#versions.get(key)!, endOf(index))?.value === undefined;
+    const version = versionAt(this.#versions.get(key) ?? [], endOf(index));
+    if (version === undefined || version.value !== undefined) return false;
+    return this.#deferredByIndex.get(index)?.has(key) === true || this.#beyondQuota.has(version);
+  }
+
+  /** An entry may have used up its quota of deletions, and has deleted only the `reported` keys. */
+  recordQuotaUsed(index: number, reported: ReadonlySet<unknown>): void {
+    for (const key of [...this.#deferredByIndex.get(index) ?? [], ...this.changedBy(index)]) {
+      // Expiry has the position of the entry itself, ahead of its commands.
+      const version = versionAt(this.#versions.get(key) ?? [], index);
+      if (version !== undefined && version.value === undefined && !reported.has(key)) {
+        this.#beyondQuota.add(version);
+      }
+    }
   }
 
   /** Whether an entry has changed a key. */
