@@ -161,20 +161,30 @@ test("a subscription is known everywhere once it is confirmed, and gone with its
   client.close();
 });
 
-test("a returning node learns the subscriptions of the other nodes", async () => {
+test("a returning node learns the other nodes' subscriptions, and drops no message before", async () => {
   const [first, second] = await trio.cluster.followers();
+  const logged = first.output.length;
+  await second.kill9();
+  // A restart closes the subscribers of a node that is still fetching the last messages (N4).
+  await until(() => first.output.includes("disconnected", logged), "the end of the connection");
   const subscriber = await RespClient.open(first.port);
   await subscriber.command("SUBSCRIBE", "news");
-  await second.kill9();
   second.start();
   let publisher: RespClient | undefined;
   await until(async () => {
-    publisher?.close();
     publisher = await RespClient.open(second.port).catch(() => undefined);
-    return (await publisher?.command("PUBLISH", "news", "hello").catch(() => 0)) === 1;
+    return publisher !== undefined;
+  }, "the node's listener");
+  const answered: string[] = [];
+  await until(async () => {
+    const reply = await publisher!.command("PUBLISH", "news", `${answered.length}`);
+    if (typeof reply === "number") answered.push(`${answered.length}`);
+    return reply === 1;
   }, "a receiver");
-  expect(await subscriber.read()).toEqual(["message", "news", "hello"]);
-  publisher?.close();
+  for (const payload of answered) {
+    expect(await subscriber.read()).toEqual(["message", "news", payload]);
+  }
+  publisher!.close();
   subscriber.close();
 });
 

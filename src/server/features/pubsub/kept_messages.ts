@@ -94,8 +94,9 @@ export class KeptMessages {
   /** The tenants of which any node has kept a PUBLISH, with or without a lease. */
   readonly #keptTenants = new Set<TenantId>();
   /**
-   * - `starting`: the node keeps all messages, because it does not know the leases yet. That ends
-   *   when it meets its peers, or when the history is full for the first time.
+   * - `starting`: the node keeps all messages, because it knows neither the leases nor the other
+   *   members' subscriptions yet. That ends when it has met all members, or when the history is
+   *   full for the first time.
    * - `sealed`: the only member is stopping, and has promised that it publishes nothing more.
    */
   #phase: "starting" | "running" | "sealed" = "starting";
@@ -137,7 +138,7 @@ export class KeptMessages {
       onNewSource: () => this.#advanceCursorsSoon(),
       onReported: (isUnasked) => {
         if (isUnasked) this.#advanceCursorsSoon();
-        if (this.#phase === "starting" && this.#copies.hasMetPeers) this.#phase = "running";
+        if (this.#phase === "starting" && this.#copies.hasMetAll) this.#phase = "running";
       },
       onConfirmed: (ordinal) => this.#queue.release(ordinal),
     });

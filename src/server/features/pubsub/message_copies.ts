@@ -112,9 +112,9 @@ export class MessageCopies {
     });
   }
 
-  /** Whether there are peers, and all of them have reported their places. */
-  get hasMetPeers(): boolean {
-    return this.#peers.size > 0 && [...this.#peers.values()].every((peer) => peer.hasReported);
+  /** Whether all other members are connected, and have reported their places. */
+  get hasMetAll(): boolean {
+    return this.reachesAll && [...this.#peers.values()].every((peer) => peer.hasReported);
   }
 
   /** Whether a node is connected, but gets no copies yet because it has not reported its places. */

@@ -86,11 +86,11 @@ export class FakeNodes {
     return this.#nodes.get(id)!.channels;
   }
 
-  /** Opens all missing connections. */
-  connectAll(): Promise<void> {
+  /** Opens all missing connections, except those of one node. */
+  connectAll(except?: NodeId): Promise<void> {
     for (const [id, { channels, connected }] of this.#nodes) {
       for (const [nodeId, { incarnation }] of this.#nodes) {
-        if (nodeId === id || connected.has(nodeId)) continue;
+        if (nodeId === id || connected.has(nodeId) || id === except || nodeId === except) continue;
         connected.add(nodeId);
         channels.connected({ nodeId, incarnation, knows: STATE_VERSION_NEWEST });
       }

@@ -63,6 +63,18 @@ test("a node that has missed a lease closes its subscribers on every node", asyn
   expect(moved.isClosed).toBe(true);
 });
 
+test("a starting node keeps its messages until it has met all members", async () => {
+  const nodes = await connectedNodes();
+  const subscriber = await nodes.subscribe(1, "direct");
+  nodes.restart(3);
+  await nodes.pass();
+  await nodes.connectAll(/* except */ 1);
+  nodes.publish(3, "early");
+  await nodes.pass();
+  await nodes.connectAll();
+  expect(subscriber).toMatchObject({ payloads: ["early"], isClosed: false });
+});
+
 test("a starting node that discards its messages has their subscribers closed", async () => {
   const nodes = await connectedNodes();
   const subscriber = await nodes.subscribe(1, "direct");
