@@ -80,9 +80,9 @@ async function fillNameFilter(run: Run, node: Machine): Promise<void> {
 }
 
 /**
- * Returns the live heap, without two bounded parts of a node that grow for many periods: the
- * changes that await the next flush, and the gaps that deleted keys leave in the cache until it is
- * compacted.
+ * Returns the live heap, without three bounded parts of a node that grow for many periods: the
+ * changes that await the next flush, the gaps that deleted keys leave in the cache until it is
+ * compacted, and the recent messages that it keeps for the subscribers of proxies.
  */
 async function usedHeapBytes(run: Run, machine: Machine): Promise<number> {
   if (!run.cluster.nodes.includes(machine)) return await machine.liveHeapBytes();
@@ -91,8 +91,8 @@ async function usedHeapBytes(run: Run, machine: Machine): Promise<number> {
   const heapBytes = await machine.liveHeapBytes();
   const info = fieldsOf(await client.call("INFO", "memory"));
   client.close();
-  // Releases before 0.9.0 lack the field.
-  return heapBytes - Number(info.cache_free_bytes ?? 0);
+  // Earlier releases lack these fields.
+  return heapBytes - Number(info.cache_free_bytes ?? 0) - Number(info.kept_messages_bytes ?? 0);
 }
 
 function inKb(bytes: number): number {

@@ -50,6 +50,7 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["cache_bytes", heldBytes],
     ["cache_dirty_bytes", dirtyBytes],
     ["cache_free_bytes", freeBytes],
+    ["kept_messages_bytes", sources.connections.channels.kept.bytes],
     ["used_memory_scripts", scripts.bytes],
     ["used_memory_scripts_human", humanBytes(scripts.bytes)],
     ["used_memory_scripts_eval", scripts.bytes],

@@ -158,8 +158,9 @@ export class KeptMessages {
     history.add(keptMessage(nodeId, place, "start", NO_MESSAGE));
   }
 
+  /** The memory of the recent messages and publishers. Both are bounded. */
   get bytes(): number {
-    return this.#history.bytes;
+    return this.#history.bytes + this.#publishers.bytes;
   }
 
   /** Whether all members number and copy their messages, so that cursors cover PUBLISH. */

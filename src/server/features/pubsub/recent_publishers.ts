@@ -6,6 +6,8 @@ import type { Source } from "./places.ts";
 
 /** Two generations are kept, so at least this many of the latest publishers are known. */
 const GENERATION_PUBLISHERS = 8192;
+/** The memory of a publisher's ID and of its last PUBLISH. */
+const PUBLISHER_BYTES = 192;
 
 interface LastPublish {
   request: number;
@@ -21,6 +23,10 @@ interface LastPublish {
 export class RecentPublishers {
   #newer = new Map<Bytes, LastPublish>();
   #older = new Map<Bytes, LastPublish>();
+
+  get bytes(): number {
+    return PUBLISHER_BYTES * (this.#newer.size + this.#older.size);
+  }
 
   /** The session's last PUBLISH, if that is this request or a later one; otherwise undefined. */
   find(publisher: Bytes, request: number): Readonly<LastPublish> | undefined {

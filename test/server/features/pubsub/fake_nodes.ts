@@ -134,8 +134,13 @@ export class FakeNodes {
   }
 
   /** Publishes on the channel "news". `request`: its number, for a client behind a proxy. */
-  publish(id: NodeId, payload: string, request?: number): { readonly isAnswered: boolean } {
-    const attempt = request === undefined ? undefined : { id: "session", messageNumber: request };
+  publish(
+    id: NodeId,
+    payload: string,
+    request?: number,
+    session = "session",
+  ): { readonly isAnswered: boolean } {
+    const attempt = request === undefined ? undefined : { id: session, messageNumber: request };
     const publisher = {
       isAnswered: true,
       attempt: attempt as Publisher["attempt"],

@@ -110,3 +110,21 @@ test("after the end of a lease, no message overtakes one that waits for receipts
   await nodes.pass();
   expect(subscriber).toMatchObject({ payloads: ["first", "second"], isClosed: false });
 });
+
+test("the memory of recent messages and publishers stops growing", async () => {
+  const nodes = await connectedNodes();
+  await nodes.subscribe(1, "proxy", "other");
+  let sessions = 0;
+  const peakBytes = async (publishers: number) => {
+    let peak = 0;
+    for (let left = publishers; left > 0; left--) {
+      nodes.publish(3, "message", /* request */ 10, `session ${sessions++}`);
+      if (left % 8 === 0) await nodes.pass(0);
+      peak = Math.max(peak, nodes.at(3).kept.bytes);
+    }
+    return peak;
+  };
+  const firstPeak = await peakBytes(20_000);
+  expect(firstPeak).toBeGreaterThan(100 * 16_000);
+  expect(await peakBytes(20_000)).toBeLessThanOrEqual(firstPeak + 2 * GENERATION_BYTES);
+});
