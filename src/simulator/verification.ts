@@ -15,8 +15,9 @@ export async function verifyUntilSound(options: AcceptanceOptions): Promise<bool
   const { world, within, pass, isConverged, reportStuck } = options;
   let outcome: Verification | undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    // A repair whose request is lost waits for its timeout, which is longer than all attempts.
-    if (attempt === ATTEMPTS_MAX - 1) {
+    // A repair whose request is lost waits for its timeout, which is longer than all attempts. The
+    // repaired node then needs the remaining attempts to join and catch up.
+    if (attempt === ATTEMPTS_MAX / 2) {
       await within(LIMIT_MS, () => world.nodes.every(({ isDamaged, core }) => !isDamaged || core));
     }
     await within(LIMIT_MS, () => isConverged() && world.leader !== undefined);

@@ -29,6 +29,7 @@ import {
   settingCommand,
   transactionReads,
   transactionWrites,
+  unwrapScriptCall,
   waitCommand,
   WAITED_KEY,
   waitedKey,
@@ -194,7 +195,9 @@ export class Workload {
   #idempotent(token: string, consistency: Session["consistency"]): Operation {
     const random = this.#random;
     const earlier = this.#sentIdempotent[random.below(REPEATED_MAX)];
-    if (earlier !== undefined && random.next() < 0.6) return { ...earlier, consistency };
+    if (earlier !== undefined && random.next() < 0.6) {
+      return operationOf(earlier.argv, earlier.db, earlier.token, consistency);
+    }
     const operation = operationOf(idempotentCommand(random, token), 0, token, consistency);
     // A "brief" idempotency key expires soon, and its request would then run again.
     if (!operation.argv[1].startsWith("brief")) {
@@ -499,8 +502,9 @@ export class Workload {
       ? undefined
       : this.#oracle.reference.outcomeOf(outcomeName, reply, floor);
     if (outcome === undefined && NOTHING_DONE.test(reply)) {
-      const keys = noopKeys(argv);
-      if (keys !== undefined) return this.#checkNoop(operation, keys, reply);
+      const call = unwrapScriptCall(argv);
+      const keys = noopKeys(call);
+      if (keys !== undefined) return this.#checkNoop({ ...operation, argv: call }, keys, reply);
     }
     // RENAME, FLUSHDB and others cannot be identified. Their resulting state is compared instead.
     if (outcomeName === undefined) return 0;
