@@ -362,7 +362,8 @@ export class Channels {
     const newNames = names.filter((name) => hub.countHere(space, name) === 1);
     const overtake = (node: NodeId) =>
       void this.#peers.send(node, ["expect", String(id)], "immediate");
-    return this.#announcements.add(id, { hub, space, names: newNames, overtake }, nodes);
+    return this.#announcements.add(id, { hub, space, names: newNames, overtake }, nodes)
+      .then(() => this.kept.whenMovable(tenant));
   }
 
   /** Sends a message to all subscribers in the cluster. Returns their number. */

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { type Clock, within } from "../../../base/clock.ts";
 import { endOfEntry, type LogPlace, type MessageCursor } from "../../../base/log_place.ts";
 import { memberIds } from "../../../raft/membership.ts";
 import { isSoleVoter } from "../../../raft/quorum.ts";
@@ -20,11 +20,6 @@ import { type Publisher, ReceiptQueue } from "./receipt_queue.ts";
 import { RecentPublishers } from "./recent_publishers.ts";
 import { TenantLeases } from "./tenant_leases.ts";
 
-/**
- * Cursors advance again this long after a lease has begun, because another node may have applied
- * further entries before it began to keep their messages.
- */
-const SETTLE_MS = 200;
 /** A node that has published nothing for this long may have taken over from another node. */
 const QUIET_MS = 500;
 /** A move takes at most this many ticks of the leases, unless a member stays unreachable. */
@@ -46,7 +41,9 @@ export interface KeptMessagesOptions {
   readonly majorityContactMs: () => number;
   /** The position of the last applied entry. */
   readonly position: () => number;
-  /** That position at the start of this node. */
+  /** Resolves when this node has applied a position, or has waited for the request timeout. */
+  readonly whenReached: (position: number) => Promise<unknown>;
+  /** The position at the start of this node. */
   readonly startPosition: number;
   /** See `MessageHistory`. */
   readonly generationBytes: number;
@@ -122,6 +119,9 @@ export class KeptMessages {
       isNeeded: (tenant) => (hubs.get(tenant)?.movable.size ?? 0) > 0,
       onBegun: (tenant) => {
         if (!this.keeps(tenant)) this.onLoggedMessagesLost(tenant);
+      },
+      onBegunLater: () => {
+        void options.whenReached(this.#leases.begunAt).then(() => this.#advanceCursorsSoon());
       },
       onTick: () => {
         this.#awayTicks--;
@@ -225,11 +225,23 @@ export class KeptMessages {
 
   /** A tenant has got its first subscriber behind a proxy on this node. */
   onMovableSubscriber(tenant: TenantId): void {
-    if (!this.#leases.has(tenant)) {
-      this.#options.clock.after(SETTLE_MS, () => this.#advanceCursorsSoon());
-    }
     this.#leases.renew(tenant);
     this.#advanceCursorsSoon();
+  }
+
+  /**
+   * Call it when the other nodes have acknowledged a subscription, and so have passed its lease on.
+   * Resolves when the tenant's cursor is past the entries whose messages they have not kept, so that
+   * the subscriber can move as soon as it is confirmed.
+   */
+  whenMovable(tenant: TenantId): Promise<void> | undefined {
+    const { hubs, clock, whenReached } = this.#options;
+    const { movable, places } = hubs.get(tenant)!;
+    const { begunAt } = this.#leases;
+    const isPast = places.covers({ source: LOG, place: endOfEntry(begunAt) });
+    if (isPast || movable.size === 0) return undefined;
+    const advanced = whenReached(begunAt).then(() => this.whenDelivered(tenant));
+    return within(clock, ANNOUNCEMENT_MS_MAX, advanced, () => {});
   }
 
   /** A subscriber behind a proxy may have left its node without unsubscribing. */

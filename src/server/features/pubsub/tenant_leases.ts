@@ -15,7 +15,11 @@ export interface TenantLeasesOptions {
   readonly clock: Clock;
   /** Whether a tenant has a subscriber behind a proxy on this node. */
   readonly isNeeded: (tenant: TenantId) => boolean;
+  /** The position of the last applied entry. */
+  readonly position: () => number;
   readonly onBegun: (tenant: TenantId) => void;
+  /** Called when `begunAt` has risen. */
+  readonly onBegunLater: () => void;
   /** Called regularly while there are leases, and after the last one has ended. */
   readonly onTick: () => void;
 }
@@ -23,9 +27,11 @@ export interface TenantLeasesOptions {
 /**
  * The tenants whose messages all nodes keep, because they have a subscriber behind a proxy. The
  * subscriber's node renews the lease. A lease outlasts the subscription, because a subscriber that
- * moves is on no node for a while. The message `leases (tenant ticks) …` spreads leases.
+ * moves is on no node for a while. The message `leases BEGUN-AT (tenant ticks) …` spreads leases.
  */
 export class TenantLeases {
+  /** The last position at which a node has begun a lease. It may lack the messages up to there. */
+  begunAt = 0;
   readonly #options: TenantLeasesOptions;
   readonly #ticksLeft = new Map<TenantId, number>();
   #timer: Timer | undefined;
@@ -34,7 +40,8 @@ export class TenantLeases {
     this.#options = options;
     options.peers.on("leases", (_from, args) => {
       const leases: [TenantId, number][] = [];
-      for (let at = 1; at + 1 < args.length; at += 2) leases.push([+args[at], +args[at + 1]]);
+      for (let at = 2; at + 1 < args.length; at += 2) leases.push([+args[at], +args[at + 1]]);
+      this.#noteBegin(Number(args[1]));
       this.#extend(leases);
     });
   }
@@ -57,22 +64,25 @@ export class TenantLeases {
 
   /** Tells a newly connected node all leases. */
   sendTo(node: NodeId): void {
-    if (!this.isEmpty) this.#options.peers.send(node, messageOf([...this.#ticksLeft]));
+    if (!this.isEmpty) this.#options.peers.send(node, this.#messageOf([...this.#ticksLeft]));
   }
 
   /** Extends leases, and passes them on, because their node may not reach all other nodes. */
   #extend(leases: readonly (readonly [TenantId, ticks: number])[]): void {
-    const { peers, clock, onBegun } = this.#options;
+    const { peers, clock, position, onBegun } = this.#options;
     const extended = leases.filter(([tenant, ticks]) =>
       ticks >= (this.#ticksLeft.get(tenant) ?? -Infinity) + RENEWAL_TICKS
     );
     for (const [tenant, ticks] of extended) {
-      if (!this.has(tenant)) onBegun(tenant);
+      if (!this.has(tenant)) {
+        onBegun(tenant);
+        this.#noteBegin(position());
+      }
       this.#ticksLeft.set(tenant, ticks);
     }
     // A lease that is ending is not passed on, because the nodes would keep reviving it.
     const lasting = extended.filter(([, ticks]) => ticks > RENEWAL_TICKS);
-    if (lasting.length > 0) peers.broadcast(messageOf(lasting));
+    if (lasting.length > 0) peers.broadcast(this.#messageOf(lasting));
     if (!this.isEmpty) this.#timer ??= clock.after(TICK_MS, () => this.#tick());
   }
 
@@ -86,8 +96,14 @@ export class TenantLeases {
     this.#extend(this.tenants.filter(isNeeded).map((tenant) => [tenant, LEASE_TICKS]));
     onTick();
   }
-}
 
-function messageOf(leases: readonly (readonly [TenantId, ticks: number])[]): Bytes[] {
-  return ["leases"].concat(leases.flat().map(String));
+  #noteBegin(position: number): void {
+    if (position <= this.begunAt) return;
+    this.begunAt = position;
+    this.#options.onBegunLater();
+  }
+
+  #messageOf(leases: readonly (readonly [TenantId, ticks: number])[]): Bytes[] {
+    return ["leases", `${this.begunAt}`].concat(leases.flat().map(String));
+  }
 }

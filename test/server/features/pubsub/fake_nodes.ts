@@ -1,5 +1,6 @@
 // The channels of three nodes, with a network and a clock that a test controls.
 
+import { sleep } from "../../../../src/base/clock.ts";
 import { EMPTY_CONFIGURATION, type NodeId } from "../../../../src/raft/types.ts";
 import { Channels, type ChannelsOptions } from "../../../../src/server/features/pubsub/channels.ts";
 import type { Publisher } from "../../../../src/server/features/pubsub/receipt_queue.ts";
@@ -40,6 +41,8 @@ interface FakeNode {
 }
 
 export class FakeNodes {
+  /** The position of each node's last applied entry. */
+  readonly positions: Record<NodeId, number> = { 1: 0, 2: 0, 3: 0 };
   readonly #clock = new ManualClock();
   readonly #nodes = new Map<NodeId, FakeNode>();
   #frames: { from: NodeId; to: NodeId; args: readonly string[] }[] = [];
@@ -73,7 +76,10 @@ export class FakeNodes {
       self: { nodeId: id, incarnation },
       configuration: () => CONFIGURATION,
       majorityContactMs: () => this.#nodes.get(id)!.cutOffAtMs ?? this.#clock.nowMs,
-      position: () => 0,
+      position: () => this.positions[id],
+      whenReached: async (position) => {
+        while (this.positions[id] < position) await sleep(this.#clock, 1);
+      },
       startPosition: 0,
       generationBytes: GENERATION_BYTES,
       scheduleOutput() {},

@@ -128,3 +128,23 @@ test("the memory of recent messages and publishers stops growing", async () => {
   expect(firstPeak).toBeGreaterThan(100 * 16_000);
   expect(await peakBytes(20_000)).toBeLessThanOrEqual(firstPeak + 2 * GENERATION_BYTES);
 });
+
+test("a subscriber can move as soon as it is confirmed, though its node was behind", async () => {
+  const nodes = await connectedNodes();
+  Object.assign(nodes.positions, { 1: 5, 2: 6, 3: 6 });
+  const subscription = nodes.at(1).of(0).open({ receive() {}, onCursor() {} });
+  subscription.add("channel", "news");
+  const cursor = subscription.whenAnnounced()!.then(() => {
+    subscription.confirmed();
+    return subscription.delivered;
+  });
+  await nodes.pass();
+  nodes.positions[1] = 6;
+  await nodes.pass();
+  nodes.disconnect(1);
+  const next = nodes.at(2).of(0).relay;
+  const prepared = next.prepareReplay(await cursor);
+  await nodes.pass();
+  await prepared;
+  expect(next.replay(subscription, await cursor)).toEqual([]);
+});
