@@ -309,4 +309,6 @@ export const SINCE = {
   failoverNotices: 14,
   /** Announced pops are released before their node is dropped. Releases may name ranges. */
   deliveryNotices: 14,
+  /** A string of 8 KiB or more is stored in parts once a part of it is changed. */
+  patchedStrings: 14,
 } as const;

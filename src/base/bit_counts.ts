@@ -34,15 +34,34 @@ export function countOnes(bytes: Bytes | Uint8Array): number {
   return count;
 }
 
+/**
+ * Adds four words at a time with carry-save adders, so that only their carry needs a `population`
+ * (the method of Harley and Seal). `ones` and `twos` are the lower digits of 32 parallel counters.
+ */
 function countOnesInWords(wordCount: number): number {
-  let count = 0;
-  for (let at = 0; at < wordCount; at++) if (words[at] !== 0) count += population(words[at]);
+  let ones = 0;
+  let twos = 0;
+  let fours = 0;
+  let at = 0;
+  for (; at + 4 <= wordCount; at += 4) {
+    const firstSum = words[at] ^ words[at + 1];
+    const firstCarry = (words[at] & words[at + 1]) | (ones & firstSum);
+    ones ^= firstSum;
+    const secondSum = words[at + 2] ^ words[at + 3];
+    const secondCarry = (words[at + 2] & words[at + 3]) | (ones & secondSum);
+    ones ^= secondSum;
+    const carrySum = firstCarry ^ secondCarry;
+    fours += population((firstCarry & secondCarry) | (twos & carrySum));
+    twos ^= carrySum;
+  }
+  let count = 4 * fours + 2 * population(twos) + population(ones);
+  for (; at < wordCount; at++) count += population(words[at]);
   return count;
 }
 
 /** The number of set bits in a word, summed in parallel over pairs, nibbles and bytes (SWAR). */
 export function population(word: number): number {
-  const pairs = word - ((word >>> 1) & 0x55555555);
+  const pairs = (word - ((word >>> 1) & 0x55555555)) | 0;
   const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
   return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
 }

@@ -273,8 +273,11 @@ export interface RedisOperations {
 
 /** Controls when the data become durable and what stays in memory. Commands cannot access it. */
 export interface StateLifecycle {
-  /** Records the applied state. It becomes durable together with all earlier changes. */
-  setApplied(state: Readonly<AppliedState>): void;
+  /**
+   * Records the applied state. It becomes durable together with all earlier changes. An entry that
+   * `changesNoData`, as one that only blocks a client, is no reason for a flush or a backup.
+   */
+  setApplied(state: Readonly<AppliedState>, changesNoData?: boolean): void;
   /**
    * Makes all applied entries durable, and drops from memory what can be read again. Call it only
    * between applied entries.

@@ -9,7 +9,10 @@ import {
   WRONG_TYPE,
 } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import { LONG_STRING_BYTES_MIN } from "../../storage/collections/long_string.ts";
+import {
+  LONG_STRING_BYTES_MIN,
+  PATCHED_STRING_BYTES_MIN,
+} from "../../storage/collections/long_string.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { parseBitOffset } from "./bitmap.ts";
 import type { Command } from "../command.ts";
@@ -51,11 +54,13 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
     if (name !== "get") writtenEndBytes = Math.max(writtenEndBytes, Math.ceil((offset + bits) / 8));
   }
   if (writtenEndBytes > STRING_BYTES_MAX) return TOO_LONG;
-  if (record?.long !== undefined) return runOnLongString(context, argv[1], record, operations);
+  if (isInParts(context, record, writtenEndBytes)) {
+    return runOnParts(context, argv[1], record, operations);
+  }
   const value = record?.value ?? "";
   const becomesLong = writtenEndBytes >= LONG_STRING_BYTES_MIN && writtenEndBytes > value.length;
-  // Write the last byte and start again, so that `runOnLongString` runs and no zeros are built.
-  // Before version 6, the whole string is built.
+  // Write the last byte and start again, so that `runOnParts` runs and no zeros are built. Before
+  // version 6, the whole string is built.
   if (becomesLong && context.version >= SINCE.sparseBitfield) {
     writePart(context, argv[1], record, writtenEndBytes - 1, "\0");
     return bitfield(context, argv);
@@ -73,24 +78,38 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
   return replies;
 }
 
+/** Whether a string is too long to be copied for each command, or is about to become so. */
+function isInParts({ version }: DataContext, record: KeyRecord | undefined, endBytes = 0): boolean {
+  if (record?.long !== undefined) return true;
+  return version >= SINCE.patchedStrings &&
+    Math.max(record?.value.length ?? 0, endBytes) >= PATCHED_STRING_BYTES_MIN;
+}
+
 /** Runs the operations on a long string, and touches only the bytes of their fields. */
-function runOnLongString(
+function runOnParts(
   context: DataContext,
   key: Bytes,
-  record: KeyRecord,
+  record: KeyRecord | undefined,
   operations: readonly Operation[],
 ): Reply {
-  const hasWrites = operations.some(({ name }) => name !== "get");
+  let hasWritten = false;
   const replies = operations.map((operation) => {
     const { name, offset, bits } = operation;
     const start = Math.floor(offset / 8);
     const end = Math.ceil((offset + bits) / 8);
-    const bytes = toBuffer(readPart(record, start, end).padEnd(end - start, "\0"));
-    const reply = runOperation(bytes, { ...operation, offset: offset - start * 8 });
-    if (name !== "get") writePart(context, key, record, start, fromUint8Array(bytes));
+    const before = record === undefined ? "" : readPart(record, start, end);
+    const bytes = toBuffer(before.padEnd(end - start, "\0"));
+    const reply = runOperation(bytes, operation, offset - start * 8);
+    if (name === "get") return reply;
+    const after = fromUint8Array(bytes);
+    if (after === before && context.version >= SINCE.patchedStrings) return reply;
+    writePart(context, key, record, start, after);
+    // The record of a string that is not in parts still has the former value.
+    if (record?.long === undefined) record = context.ops.findWithoutUse(context.db, key);
+    hasWritten = true;
     return reply;
   });
-  if (hasWrites) context.notify("string", "setbit", key);
+  if (hasWritten) context.notify("string", "setbit", key);
   return replies;
 }
 
@@ -101,7 +120,7 @@ function bitfieldRo(context: DataContext, argv: readonly Bytes[]): Reply {
   if (operations.some((operation) => operation.name !== "get")) return GET_ONLY;
   const record = context.find(argv[1]);
   if (record !== undefined && record.type !== "string") return WRONG_TYPE;
-  if (record?.long !== undefined) return runOnLongString(context, argv[1], record, operations);
+  if (isInParts(context, record)) return runOnParts(context, argv[1], record, operations);
   const value = record?.value ?? "";
   context.ops.work.copyBytes(value.length);
   const bytes = toBuffer(value);
@@ -140,8 +159,9 @@ function parseType(text: Bytes): { signed: boolean; bits: number } | ErrorReply 
   return { signed, bits };
 }
 
-function runOperation(bytes: Uint8Array, operation: Operation): Reply {
-  const { name, signed, bits, offset, operand } = operation;
+/** `offset`: the field's first bit in `bytes`. */
+function runOperation(bytes: Uint8Array, operation: Operation, offset = operation.offset): Reply {
+  const { name, signed, bits, operand } = operation;
   const before = readField(bytes, offset, bits, signed);
   if (name === "get") return toReply(before);
   const wanted = name === "set" ? asField(operand, signed) : before + operand;

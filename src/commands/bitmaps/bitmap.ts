@@ -1,5 +1,5 @@
 import { countOnes, loadWords, population, words } from "../../base/bit_counts.ts";
-import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import { asBuffer, type Bytes, fromUint8Array, writeBytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { BULK_BYTES_MAX } from "../../constants.ts";
 import {
@@ -244,77 +244,73 @@ function bitop(context: DataContext, argv: readonly Bytes[]): Reply {
   return result.length;
 }
 
-function combine(sources: readonly Bytes[], operation: string): Bytes {
-  switch (operation) {
-    case "not":
-      return inverted(sources[0]);
-    case "one":
-      return bitsSetOnce(sources);
-    case "diff":
-    case "diff1":
-    case "andor":
-      return combineWithUnion(sources, operation);
-    default:
-      return combineAll(sources, operation);
+/** Combines the sources, 32 bits at a time. Short ones are padded with zero bytes. */
+function combine([first, ...others]: readonly Bytes[], operation: string): Bytes {
+  const length = others.reduce((most, source) => Math.max(most, source.length), first.length);
+  const result = wordsOf(first, length);
+  if (operation === "not") invert(result);
+  else if (operation === "one") keepSetOnce(result, others);
+  else if (operation === "and" || operation === "or" || operation === "xor") {
+    forEachChunk(others, (chunk, at, count) => MERGES[operation](result, at, chunk, count));
+    const shortest = others.reduce((least, source) => Math.min(least, source.length), length);
+    if (operation === "and") result.fill(0, Math.ceil(shortest / 4));
+  } else {
+    const union = new Int32Array(result.length);
+    forEachChunk(others, (chunk, at, count) => MERGES.or(union, at, chunk, count));
+    if (operation === "diff") invert(union);
+    if (operation === "diff1") invert(result);
+    MERGES.and(result, 0, union, union.length);
   }
+  return fromUint8Array(new Uint8Array(result.buffer, 0, length));
 }
 
-function inverted(source: Bytes): Bytes {
-  const bytes = toBuffer(source);
-  for (let index = 0; index < bytes.length; index++) bytes[index] = ~bytes[index];
-  return fromUint8Array(bytes);
+/** A copy of a string as words, padded with zeros to `length` bytes. */
+function wordsOf(source: Bytes, length: number): Int32Array {
+  const copy = new Int32Array(Math.ceil(length / 4));
+  writeBytes(asBuffer(new Uint8Array(copy.buffer)), source, 0);
+  return copy;
 }
 
-/** Combines all sources by "and", "or" or "xor". Short ones are padded with zero bytes. */
-function combineAll(sources: readonly Bytes[], operation: string): Bytes {
-  let length = 0;
-  for (const source of sources) length = Math.max(length, source.length);
-  const result = toBuffer(sources[0].padEnd(length, "\0"));
-  for (let index = 1; index < sources.length; index++) {
-    const source = toBuffer(sources[index]);
-    const sourceLength = source.length;
-    if (operation === "and") {
-      for (let at = 0; at < sourceLength; at++) result[at] &= source[at];
-      result.fill(0, sourceLength);
-    } else if (operation === "or") {
-      for (let at = 0; at < sourceLength; at++) result[at] |= source[at];
-    } else {
-      for (let at = 0; at < sourceLength; at++) result[at] ^= source[at];
+/** Passes each source in chunks of `count` words, from word `at` on. */
+function forEachChunk(
+  sources: readonly Bytes[],
+  visit: (chunk: Int32Array, at: number, count: number) => void,
+): void {
+  for (const source of sources) {
+    for (let start = 0; start < source.length; start += words.byteLength) {
+      visit(words, start / 4, loadWords(source, start, source.length, /* filler */ 0));
     }
   }
-  return fromUint8Array(result);
 }
 
-/** Combines the first source with the union of the other sources. */
-function combineWithUnion(
-  [source, ...others]: readonly Bytes[],
-  operation: "diff" | "diff1" | "andor",
-): Bytes {
-  const union = combineAll(others, "or");
-  const length = Math.max(source.length, union.length);
-  const result = toBuffer(source.padEnd(length, "\0"));
-  const other = toBuffer(union.padEnd(length, "\0"));
-  for (let at = 0; at < length; at++) {
-    if (operation === "diff") result[at] &= ~other[at];
-    else if (operation === "diff1") result[at] = other[at] & ~result[at];
-    else result[at] &= other[at];
-  }
-  return fromUint8Array(result);
+type Merge = (target: Int32Array, at: number, source: Int32Array, count: number) => void;
+
+/** Each has a loop of its own, so that the compiler can inline its operator. */
+const MERGES: Readonly<Record<"and" | "or" | "xor", Merge>> = {
+  and(target, at, source, count) {
+    for (let i = 0; i < count; i++) target[at + i] &= source[i];
+  },
+  or(target, at, source, count) {
+    for (let i = 0; i < count; i++) target[at + i] |= source[i];
+  },
+  xor(target, at, source, count) {
+    for (let i = 0; i < count; i++) target[at + i] ^= source[i];
+  },
+};
+
+function invert(target: Int32Array): void {
+  for (let at = 0; at < target.length; at++) target[at] = ~target[at];
 }
 
-/** Returns the bits that are set in exactly one source. */
-function bitsSetOnce(sources: readonly Bytes[]): Bytes {
-  const length = sources.reduce((most, source) => Math.max(most, source.length), 0);
-  const any = new Uint8Array(length);
-  const several = new Uint8Array(length);
-  for (const source of sources.map(toBuffer)) {
-    for (let at = 0; at < source.length; at++) {
-      several[at] |= any[at] & source[at];
-      any[at] |= source[at];
-    }
-  }
-  for (let at = 0; at < length; at++) any[at] &= ~several[at];
-  return fromUint8Array(any);
+/** Leaves in `any` the bits that are set in exactly one of itself and the other sources. */
+function keepSetOnce(any: Int32Array, others: readonly Bytes[]): void {
+  const several = new Int32Array(any.length);
+  forEachChunk(others, (chunk, at, count) => {
+    for (let i = 0; i < count; i++) several[at + i] |= any[at + i] & chunk[i];
+    MERGES.or(any, at, chunk, count);
+  });
+  invert(several);
+  MERGES.and(any, 0, several, several.length);
 }
 
 /** Redis 7.0 has only these four operations. */

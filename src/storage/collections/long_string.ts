@@ -5,6 +5,8 @@ import { slicesOf } from "../../base/joined_bytes.ts";
 
 /** Strings of this size or more are stored in parts. */
 export const LONG_STRING_BYTES_MIN = 1024 * 1024;
+/** The same for a string of which a part is changed, so that the change need not copy it. */
+export const PATCHED_STRING_BYTES_MIN = 8 * 1024;
 /** The size of a part. It fills a page. */
 export const PART_BYTES = 4000;
 /** The only section of a long string. The key of a part is its number. */
@@ -46,9 +48,13 @@ export class PagedString extends PagedValue {
     // Reading makes half as many copies as writing does.
     this.work.memory.need((stop - start) / 2);
     this.work.pressure.reportCopy((stop - start) * 1.5);
+    const number = Math.floor(start / PART_BYTES);
+    if (stop <= (number + 1) * PART_BYTES) {
+      return this.#readInPart(number, start - number * PART_BYTES, stop - start);
+    }
     const out = uninitializedBuffer(stop - start);
     let filledTo = start;
-    const walk = this.walkFrom(STRING_PARTS, Math.floor(start / PART_BYTES));
+    const walk = this.walkFrom(STRING_PARTS, number);
     while (filledTo < stop && walk.next() && walk.key * PART_BYTES < stop) {
       const partStart = walk.key * PART_BYTES;
       if (partStart > filledTo) out.fill(0, filledTo - start, partStart - start);
@@ -63,11 +69,20 @@ export class PagedString extends PagedValue {
     return text;
   }
 
+  #readInPart(number: number, from: number, length: number): Bytes {
+    if (!this.seek(STRING_PARTS, number, "")) return ZEROS.slice(0, length);
+    const { leaf, index } = this.cursor;
+    const at = leaf.valueAt(index);
+    const end = Math.min(from + length, leaf.valueLength(index));
+    return sliceBytes(leaf.record.segment.bytes, at + Math.min(from, end), at + end)
+      .padEnd(length, "\0");
+  }
+
   /** The number of set bits in the parts from number `first` on, and before `end`. */
   countOnes(first: number, end: number): number {
     let ones = 0;
     for (const walk = this.walkFrom(STRING_PARTS, first); walk.next() && walk.key < end;) {
-      ones += countOnes(walk.value);
+      ones += countOnes(walk.bytes.subarray(walk.valueAt, walk.valueAt + walk.valueLength));
       this.work.step();
     }
     return ones;
@@ -100,12 +115,24 @@ export class PagedString extends PagedValue {
       const number = Math.floor((offset + done) / PART_BYTES);
       const from = offset + done - number * PART_BYTES;
       const chunk = patch.slice(done, done + PART_BYTES - from);
-      const oldPart = this.valueAt(STRING_PARTS, number, "") ?? "";
       this.work.memory.keepValue(`${owner}:${number}`, PART_BYTES);
-      bytes += this.#setPart(number, patchedPart(oldPart, from, chunk));
+      bytes += this.#patchPart(number, from, chunk);
       done += chunk.length;
     }
     return bytes;
+  }
+
+  #patchPart(number: number, from: number, chunk: Bytes): number {
+    const { cursor } = this;
+    const exists = this.seekToEdit(STRING_PARTS, number, "");
+    // A part keeps its size if its last byte, which is not zero, stays.
+    if (exists && from + chunk.length < cursor.leaf.valueLength(cursor.index)) {
+      cursor.patch(from, chunk);
+      this.work.step();
+      return 0;
+    }
+    const oldPart = exists ? cursor.leaf.value(cursor.index) : "";
+    return this.#setPart(number, patchedPart(oldPart, from, chunk));
   }
 
   #setPart(number: number, part: Bytes): number {

@@ -3,7 +3,11 @@ import type { Bytes } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import { SINCE } from "../../state_versions.ts";
 import { type CacheRecord, TREE } from "../cache/record.ts";
-import { LONG_STRING_BYTES_MIN, PagedString } from "../collections/long_string.ts";
+import {
+  LONG_STRING_BYTES_MIN,
+  PagedString,
+  PATCHED_STRING_BYTES_MIN,
+} from "../collections/long_string.ts";
 import type { Collections, CollectionType } from "../collections/types.ts";
 import { databaseId, isInternal, type TenantId } from "../databases.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
@@ -82,9 +86,16 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     const oldRecord = keyspace.recordOf(key);
     const wasLong = oldRecord?.type === "string" && oldRecord.has(TREE);
     const isExpiryNew = wasLong && oldRecord.expireAtMs !== expireAtMs;
-    if (!wasLong) keyspace.putTree(key, "string", "raw", expireAtMs);
+    if (!wasLong) this.#putLongString(keyspace, key, expireAtMs);
     new PagedString(keyspace, key).assign(value);
     if (isExpiryNew) keyspace.setExpiry(keyspace.recordOf(key) as CacheRecord, expireAtMs);
+  }
+
+  /** Stores an empty long string. */
+  #putLongString(keyspace: Keyspace, key: Bytes, expireAtMs: number): void {
+    // Notify before creating the key, because listeners recognize a new key by its absence.
+    if (this.applied.version >= SINCE.patchedStrings) this.state.changed("set", keyspace, key);
+    keyspace.putTree(key, "string", "raw", expireAtMs);
   }
 
   /** Version 1 of the state machine has no long strings. */
@@ -106,8 +117,10 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     const end = offset + patch.length;
     const length = Math.max(text.length, end);
     this.work.copyBytes(length);
-    if (this.#isLong(length)) {
-      keyspace.putTree(key, "string", "raw", expireAtMs);
+    const isPaged = length >= PATCHED_STRING_BYTES_MIN &&
+      this.applied.version >= SINCE.patchedStrings;
+    if (isPaged || this.#isLong(length)) {
+      this.#putLongString(keyspace, key, expireAtMs);
       longString.write(offset, patch, text);
     } else {
       this.work.memory.need(end);

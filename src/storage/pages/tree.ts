@@ -1,5 +1,5 @@
 import { assert } from "../../base/assert.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, writeBytes } from "../../base/bytes.ts";
 import type { Cache } from "../cache/cache.ts";
 import { type CacheRecord, HEADER_BYTES, PAGE } from "../cache/record.ts";
 import {
@@ -225,6 +225,15 @@ export class TreeCursor {
     this.#reserve(this.leaf, size);
     this.leaf.insert(this.index, this.#seekSection, this.#seekKey, this.#seekName, tag, value);
     if (this.#isAtLastEntry) this.#appendStamp = this.changes + this.#cache.moves;
+  }
+
+  /** Overwrites the value at the position from byte `from` on. The root must be dirty. */
+  patch(from: number, bytes: Bytes): void {
+    const { leaf, index } = this;
+    assert(from + bytes.length <= leaf.valueLength(index), "a patch lies within its value");
+    this.onEdit?.(this.root, this.positionAt(index), this.positionAt(index));
+    this.#cache.markDirty(leaf.record);
+    writeBytes(leaf.record.segment.bytes, bytes, leaf.valueAt(index) + from);
   }
 
   /**
