@@ -28,6 +28,7 @@ export class ProxyCore implements PageSources {
   isDraining = false;
   hasMetricsPort = false;
   certificates: PageSources["certificates"] = [];
+  /** Blocked clients are in the order in which they blocked, so that they move in that order. */
   readonly #relays = new Set<Relay>();
   readonly #options: RelayOptions & ProxySettings;
   #timer: Timer | undefined;
@@ -39,6 +40,15 @@ export class ProxyCore implements PageSources {
   constructor(outside: ProxyOutside, settings: ProxySettings) {
     const { route, consistency, bufferBytes } = settings;
     const drop = (relay: Relay) => this.#drop(relay);
+    let isReviewDue = false;
+    const reviewSoon = () => {
+      if (isReviewDue) return;
+      isReviewDue = true;
+      outside.defer(() => {
+        isReviewDue = false;
+        for (const relay of this.#relays) relay.review();
+      });
+    };
     const buffers = new Buffers({
       limitBytes: bufferBytes,
       holders: this.#relays,
@@ -50,7 +60,7 @@ export class ProxyCore implements PageSources {
       route,
       usesIsolated: route === "nearest" || consistency?.startsWith("stale") === true,
       windowBytes: () => buffers.windowBytes,
-      onChange: () => outside.defer(() => this.#relays.forEach((relay) => relay.review())),
+      onChange: reviewSoon,
     });
     this.#options = {
       ...settings,
@@ -65,6 +75,8 @@ export class ProxyCore implements PageSources {
       },
       buffers,
       onTooLarge: drop,
+      onBlocked: (relay) => this.#relays.delete(relay) && this.#relays.add(relay),
+      reviewSoon,
       onEnded: (relay) => this.#relays.delete(relay),
     };
     this.#timer = outside.clock.after(0, () => this.#tick());

@@ -111,6 +111,10 @@ export interface RelayOptions {
   ownResponse(request: Buffer): Bytes | undefined;
   /** The client's input alone exceeds the proxy's memory. */
   onTooLarge(relay: Relay): void;
+  /** A node has blocked a new command of the client. */
+  onBlocked(relay: Relay): void;
+  /** Calls `review` of all relays after this iteration of the event loop. */
+  reviewSoon(): void;
   onEnded(relay: Relay): void;
 }
 
@@ -369,6 +373,8 @@ export class Relay implements LinkEvents, MemoryHolder {
       this.#hasFailed = false;
       this.#patienceMs = 0;
     }
+    const wasBlocked = (this.#flags & FLAG.blocked) !== 0 && mark.answered === this.#answered;
+    if (mark.flags & FLAG.blocked && !wasBlocked) this.#options.onBlocked(this);
     if (mark.answered > this.#answered) {
       this.#handover?.next.close();
       this.#answered = mark.answered;
@@ -448,7 +454,9 @@ export class Relay implements LinkEvents, MemoryHolder {
     else if (this.#stalledMs >= requestTimeoutMs) this.#refuse();
     const mustClose = this.#hasGivenUp || this.#endType === TO_NODE.finish;
     if (this.#flags & FLAG.pinned || hasGap || mustClose) this.closeClient();
-    this.proceed();
+    // Blocked clients that lose their node together keep their order.
+    if (this.#flags & FLAG.blocked) this.#options.reviewSoon();
+    else this.proceed();
   }
 
   /** Applies backpressure in both directions, according to the receiver's speed and free memory. */

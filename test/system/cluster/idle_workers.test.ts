@@ -175,3 +175,40 @@ test("clients keep their order when their leader hands over", async () => {
   expect(await Promise.all(waits.map(({ reply }) => reply)))
     .toEqual([["kept", "1"], ["kept", "2"], ["kept", "3"]]);
 });
+
+test.each(["kill", "freeze", "stop"] as const)(
+  "workers behind a proxy keep their order through a %s of the leader",
+  async (fault) => {
+    await cluster.formed();
+    leader = await cluster.leader();
+    const proxy = await startProxy(cluster.nodes.map(({ port }) => port));
+    const workers: RespClient[] = [];
+    for (let left = 5; left > 0; left--) {
+      const worker = await RespClient.open(proxy.port);
+      workers.unshift(worker);
+      // A proxy that has just started may use a follower until it has found the leader.
+      const isAtLeader = async () => /^raft_role:leader/m.test(`${await worker.command("INFO")}`);
+      await until(isAtLeader, "a connection to the leader");
+    }
+    // The last worker to connect is the first to wait.
+    const replies = [];
+    for (const worker of workers) {
+      replies.push(worker.command("BLPOP", fault, "0"));
+      await untilField(leader.port, "blocked_clients", replies.length);
+    }
+    const survivors = cluster.nodes.filter((node) => node !== leader);
+    if (fault === "freeze") leader.signal("SIGSTOP");
+    else await (fault === "kill" ? leader.kill9() : leader.stop());
+    await until(async () => {
+      const counts = await Promise.all(survivors.map(({ port }) => field(port, "blocked_clients")));
+      return counts[0] + counts[1] === workers.length;
+    }, "the moved workers");
+    expect(await survivors[0].command("RPUSH", fault, "0", "1", "2", "3", "4")).toBe(5);
+    const jobs = await Promise.all(replies);
+    await proxy.kill9();
+    await leader.kill9();
+    leader.start();
+    await leader.ready();
+    expect(jobs).toEqual(workers.map((_, at) => [fault, `${at}`]));
+  },
+);
