@@ -122,6 +122,11 @@ export interface DataCommand extends CommandBase {
    */
   noopReply?(context: DataContext, argv: readonly Bytes[]): Reply | undefined;
   /**
+   * For a write that may run scripts, which are too costly to check twice: predicts whether the
+   * request changes nothing. `argv` has no wrappers.
+   */
+  seemsNoop?(context: DataContext, argv: readonly Bytes[]): boolean;
+  /**
    * For a read that may be long: returns a command that answers the request in slices, and yields
    * to the event loop between them. Returns undefined if the request is short. Transactions and
    * scripts always use `run`.
@@ -200,6 +205,7 @@ export function withUniformShape<C extends Command>(command: C, run?: DataComman
     putBack: source.putBack,
     onlyReads: source.onlyReads,
     noopReply: source.noopReply,
+    seemsNoop: source.seemsNoop,
     tries: source.tries,
     inSlices: source.inSlices,
     slicesOf: source.slicesOf,

@@ -28,6 +28,7 @@ import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.
 import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
 import type { ElementParts, Run } from "../storage/pages/run.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
+import type { ConsumerPolls } from "./streams/polls.ts";
 import type { StreamTable } from "../storage/metadata/stream_position.ts";
 import type { SourceTable } from "../storage/metadata/source.ts";
 import type { User, UsersTable } from "../storage/metadata/users.ts";
@@ -97,7 +98,7 @@ export class DataContext {
   readonly idempotency: IdempotencyTable | undefined;
   /** The Lua engine, scripts and function libraries. */
   readonly scripting: ScriptSurroundings | undefined;
-  /** The ACL users. Set in writes only. */
+  /** The ACL users. */
   readonly users: UsersTable | undefined;
   /** The settings that CONFIG SET changed for all nodes. */
   readonly settings: SettingsTable | undefined;
@@ -128,6 +129,8 @@ export class DataContext {
   countForTenant: (tenant: TenantId, event: CountedEvent) => void = () => {};
   /** Counts evicted keys. */
   countEvicted: (keys: number) => void = () => {};
+  /** The polls of stream consumers that were not logged. */
+  polls: ConsumerPolls | undefined;
 
   // --- the entry: see beginEntry -----------------------------------------------------------------
   /** The version of the state machine: see state_versions.ts. */
@@ -203,6 +206,11 @@ export class DataContext {
    * expired keys itself, so no key counts as expired for its commands.
    */
   isFromSource = false;
+  /**
+   * Set while a script that may write is tried as a read (noops.ts). It gets the replies that it
+   * would get in the log, but changes nothing. `hasEffect`: the script must run in the log instead.
+   */
+  trial: { hasEffect: boolean } | undefined;
   /** Whether a script called the current command. */
   isInScript = false;
   /** Whether the current command is a read that a script calls for a client of this node. */
@@ -345,6 +353,7 @@ export class DataContext {
     this.dueSeen = false;
     this.hasSeenExpired = false;
     this.isFromSource = false;
+    this.trial = undefined;
     this.isInScript = false;
     this.isOwnScriptRead = false;
     this.isFull = false;
@@ -550,7 +559,7 @@ export class DataContext {
 
   /** Returns the record of an unexpired key. */
   findInDatabase(db: number, key: Bytes): KeyRecord | undefined {
-    if (this.isLocal && !this.noTouch) {
+    if ((this.isLocal || this.trial !== undefined) && !this.noTouch) {
       const use = this.ops.usage.use;
       if (use.isReported) use.recordRead(key);
     }

@@ -39,8 +39,6 @@ export const ADDS_TO_KEY: DataTraits = { ...CHANGES_KEY, denyOom: true };
 export const NOT_IN_SCRIPTS: DataTraits = { noScript: true };
 /** The traits of a command that runs a read-only script. */
 export const READING_SCRIPT: DataTraits = { ...NOT_IN_SCRIPTS, runsScript: true };
-/** The traits of a command that runs a script that may write. */
-export const WRITING_SCRIPT: DataTraits = { ...READING_SCRIPT, refusedOnReplica: false };
 
 /** Defines a command that changes nothing. */
 export function readCommand(

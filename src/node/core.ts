@@ -284,8 +284,9 @@ export class NodeCore {
 
   #addTasks({ group }: Loop): void {
     const { deadlines, services, backup } = this;
-    const { config, logger } = this.#options;
-    deadlines.add((nowMs) => this.#housekeeper.tick(nowMs), PROMPT_CHECK_MS);
+    const { config, logger, storage } = this.#options;
+    const housekeeping = deadlines.add((nowMs) => this.#housekeeper.tick(nowMs), PROMPT_CHECK_MS);
+    storage.ops.onFlushDue = () => deadlines.runSoon(housekeeping);
     if (config.preferLeader) {
       const preferredLeader = new PreferredLeader(logger);
       const cluster = this.cluster.view(group);
@@ -342,6 +343,7 @@ export class NodeCore {
       log: storage.log,
       applied: () => this.group?.memoryDurability.durableState ?? storage.ops.applied,
       logTimeMs: () => this.group!.time.nowMs(),
+      lastChangeIndex: () => storage.ops.lastChangeIndex,
       confirmedMs: () => {
         // A leader without peers begins a heartbeat round only when its main loop runs.
         this.group!.scheduleTurn();

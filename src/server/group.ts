@@ -58,6 +58,7 @@ import { isSoleVoter } from "../raft/quorum.ts";
 import type { DeliveryNotices } from "./features/pops/delivery_notices.ts";
 import type { HeldPops } from "./features/pops/held_pops.ts";
 import { popDeliveryOf } from "./features/pops/mode.ts";
+import { ConsumerPolls } from "../commands/streams/polls.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { Reads } from "./reads/reads.ts";
 import { Replicas } from "./features/replication/replicas.ts";
@@ -113,6 +114,7 @@ export class RaftGroup {
   readonly coldExpiry: ColdExpiry;
   readonly coldEntries: ColdEntries;
   readonly reads: Reads;
+  readonly polls: ConsumerPolls = new ConsumerPolls(() => this.leadership.isLeader);
   readonly versions: StateVersions;
   readonly commandLimit: CommandLimit;
   readonly disk: DiskSpace;

@@ -18,7 +18,7 @@ const PACES = {
 } as const;
 /** Clients count as active for this long after a key access. */
 const ACTIVE_MS = 1000;
-/** How often the log is checked for a purge. */
+/** How often the log is checked for a purge, while entries arrive or disk space is low. */
 const PURGE_CHECK_MS = 100;
 /** How often the storage is told whether to save disk space, unless space is urgently needed. */
 const ECONOMY_CHECK_MS = 1000;
@@ -107,15 +107,12 @@ export class Housekeeper {
     this.#releaseWhenIdle(nowMs);
     const waitMs = this.#timer === undefined ? ops.flushWaitMs() : 0;
     if (this.#timer === undefined && waitMs === 0) this.#scheduleStep(0);
-    const isDone = waitMs === Infinity && users.diskState() === "ample" &&
-      this.#purgeCheckedMs === nowMs;
+    const flushDueMs = nowMs + Math.max(waitMs, PROMPT_CHECK_MS);
+    if (users.diskState() !== "ample") {
+      return Math.min(flushDueMs, this.#purgeCheckedMs + PURGE_CHECK_MS);
+    }
     // Wake at each full second, because the idle times of keys are counted in seconds.
-    if (isDone) return (Math.floor(nowMs / 1000) + 1) * 1000;
-    // Snapshots and exports may make a flush urgent meanwhile.
-    return Math.min(
-      nowMs + Math.max(waitMs, PROMPT_CHECK_MS),
-      this.#purgeCheckedMs + PURGE_CHECK_MS,
-    );
+    return Math.min(flushDueMs, (Math.floor(nowMs / 1000) + 1) * 1000);
   }
 
   #releaseWhenIdle(nowMs: number): void {

@@ -3,6 +3,7 @@ import type { Bytes } from "../base/bytes.ts";
 import type { Consistency } from "../commands/client_view.ts";
 import type { DataCommand, LocalCommand, RunnableCommand } from "../commands/command.ts";
 import type { NodeView } from "../commands/local_context.ts";
+import { mayBeNoop } from "../commands/noops.ts";
 import { type RenamedCommands, withOriginalName } from "../commands/renamed.ts";
 import { unknownCommand } from "../commands/help.ts";
 import { resolve } from "../commands/table.ts";
@@ -313,8 +314,8 @@ export class Server {
     this.admission.share.recordActivity(session);
 
     // A write that seems to change nothing is tried as a read.
-    const mayBeNoop = request.command.noopReply !== undefined && attempt?.mayTry !== false;
-    const noopRead = mayBeNoop ? this.#group.reads.noops.tryAsRead(request) : undefined;
+    const mayTry = mayBeNoop(request.command) && attempt?.mayTry !== false;
+    const noopRead = mayTry ? this.#group.reads.noops.tryAsRead(request) : undefined;
     let command = noopRead?.read ?? request.command;
     const isLogged = command.path === "write" || session.pendingLog > 0 ||
       attempt?.logsReads === true;

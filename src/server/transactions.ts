@@ -4,6 +4,7 @@ import type { Monitors } from "./features/monitoring/monitors.ts";
 import type { Tracking } from "./features/tracking/tracking.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { tooMuchMemory } from "../commands/memory_limit.ts";
+import { mayBeNoop, noopReplyOf } from "../commands/noops.ts";
 import { CROSS_SLOT } from "../commands/sharding/rules.ts";
 import { resolve } from "../commands/table.ts";
 import { isTenantPassword } from "../commands/tenants/passwords.ts";
@@ -50,6 +51,7 @@ import {
 import { databaseNumber } from "../storage/databases.ts";
 import { siblingDatabase } from "../storage/tenant_traits.ts";
 import type { ClientRequest } from "./clients/request.ts";
+import { withoutWrappers } from "./entries/run_as.ts";
 import { encodeTransaction, EXEC_NAME, WrittenReplies } from "./writes/transaction_entry.ts";
 
 const EXEC_ABORTED = new ErrorReply("EXECABORT Transaction discarded because of previous errors.");
@@ -61,6 +63,9 @@ const SEARCH_AND_WRITE = err(
 const EXEC: LocalCommand = { name: "exec", arity: 1, path: "local", run: () => null };
 /** WATCH, as ACL rules see it. */
 const WATCH = resolve(["WATCH", "key"]) as RunnableCommand;
+
+/** Runs the writes of an EXEC, and has their replies. */
+type Writer = Pick<WrittenReplies, "all" | "run">;
 
 export interface TransactionsOptions extends WatchHistoryOptions {
   /** The position of the entry that is being applied, or was applied last. */
@@ -195,6 +200,7 @@ export class Transactions {
    * - A transaction with only local commands and no watched keys runs as a local command.
    * - A transaction with only reads is submitted as one read.
    * - Any other transaction, even of reads and local commands alone, is submitted as one write.
+   *   Like a single write, it is tried as a read if it seems to change nothing.
    */
   #exec(session: Session, command: LocalCommand, argv: readonly Bytes[]): boolean {
     const { answers, submit } = this.#options;
@@ -239,6 +245,8 @@ export class Transactions {
       needsDisks: () => queue.some(({ command, argv }) => command.needsDisks?.(argv)),
       run: (context) =>
         (isUnrouted ? queueRefusal(context.ops.shards, queue) : undefined) ?? run.run(context),
+      // A local command cannot be taken back if the EXEC must run again in the log.
+      ...path === "write" && !run.hasLocal && writes.every(isCheckable) && noopChecks(run, writes),
     });
     // The log gets the slot as one more watched key, because it does not get the keys of the reads.
     const conditions = slot === undefined
@@ -364,14 +372,16 @@ class TransactionRun {
     };
   }
 
-  /** Runs the whole EXEC on the data, with reads and local commands: its client is on this node. */
-  run(context: DataContext): Reply {
+  /**
+   * Runs the whole EXEC on the data, with reads and local commands: its client is on this node.
+   * `written` gives the replies of the writes.
+   */
+  run(context: DataContext, written: Writer = new WrittenReplies()): Reply {
     if (!areUnchanged(context, this.#watched)) {
       this.#markDone();
       return NIL_ARRAY;
     }
     const replies: (Reply | Promise<Reply>)[] = [];
-    const written = new WrittenReplies();
     this.#protocols = [];
     this.#heldReplyBytes = 0;
     this.#lastEndedMs = undefined;
@@ -396,7 +406,7 @@ class TransactionRun {
   #runOne(
     context: DataContext,
     each: QueuedCommand,
-    written: WrittenReplies,
+    written: Writer,
   ): Reply | Promise<Reply> {
     if (each.command.path !== "local") return this.#runData(context, each, written);
     this.#lastEndedMs = undefined;
@@ -476,7 +486,7 @@ class TransactionRun {
   #runData(
     context: DataContext,
     { command, argv, db }: QueuedCommand,
-    written: WrittenReplies,
+    written: Writer,
   ): Reply {
     context.db = db;
     context.deepestFirst = this.#session.deepestFirst;
@@ -517,6 +527,43 @@ class TransactionRun {
     this.#heldReplyBytes += bytes;
     return reply;
   }
+}
+
+function isCheckable({ command }: QueuedCommand): boolean {
+  return mayBeNoop(command as DataCommand);
+}
+
+/**
+ * The checks by which an EXEC is answered as a read if none of its writes changes anything. All its
+ * commands then see the same data, so the writes are checked first, and only then does the EXEC run.
+ */
+function noopChecks(
+  run: TransactionRun,
+  writes: readonly QueuedCommand[],
+): Pick<DataCommand, "seemsNoop" | "noopReply"> {
+  return {
+    seemsNoop: (context) =>
+      writes.every(({ command, argv, db }) => {
+        const write = command as DataCommand;
+        context.db = db;
+        return write.seemsNoop?.(context, withoutWrappers(argv)) ??
+          noopReplyOf(context, write, argv) !== undefined;
+      }),
+    noopReply: (context) => {
+      const all: Reply[] = [];
+      for (const { command, argv, db } of writes) {
+        context.db = db;
+        const reply = noopReplyOf(context, command as DataCommand, argv);
+        if (reply === undefined || context.dueSeen) return undefined;
+        all.push(reply);
+      }
+      let at = 0;
+      const reply = run.run(context, { all, run: () => all[at++] });
+      // The writes have seen no expired key, and reads leave expired keys to the log's own expiry.
+      context.hasSeenExpired = false;
+      return reply;
+    },
+  };
 }
 
 /** Replaces a queued command with a stub that only gives this reply. */

@@ -52,7 +52,7 @@ export function unfinishedWork(node: SimNode): string | undefined {
   const { ops, log, snapshots, disk } = storage;
   const { applied, durable, memory } = ops;
   if (!storage.metadata.held.isEmpty) return "popped elements are still held";
-  if (durable.index !== applied.index) return `${durable.index} of ${applied.index} is written`;
+  if (durable.index < ops.lastChangeIndex) return `${durable.index} of ${applied.index} is written`;
   if (memory.dirtyBytes !== 0) return `${memory.dirtyBytes} bytes wait to be written`;
   if (ops.unwritten.needsThrottling) return "it takes no more changes";
   const late = lateKey(ops);

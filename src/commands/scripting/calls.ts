@@ -14,6 +14,7 @@ import { type Denial, scriptDenialReply } from "../acl/denial.ts";
 import {
   type Command,
   countsAsWrite,
+  type DataCommand,
   isForReadOnlyToken,
   isRefusedAtReplica,
   READ_ONLY as NO_WRITES_HERE,
@@ -28,6 +29,7 @@ import { timeReply } from "../server/time.ts";
 import { parseWait, parseWaitAof } from "../server/wait.ts";
 import type { DataContext } from "../data_context.ts";
 import { ITEM_BYTES, MemoryMeter } from "../../storage/meters/memory_meter.ts";
+import { noopReplyOf } from "../noops.ts";
 import { runCommand } from "../run.ts";
 import { formatDouble, formatShortDouble } from "../numbers/double.ts";
 import { optionName, parseInt32 } from "../parse.ts";
@@ -60,6 +62,9 @@ const NOT_ALLOWED = err("This Redis command is not allowed from script");
 export const WRITE_IN_READ_ONLY_SCRIPT = err(
   "Write commands are not allowed from read-only scripts.",
 );
+
+/** Ends a trial. No client gets this error. */
+const HAS_EFFECT = err("This script must run in the log");
 
 /** A local command as scripts may call it: its result must be the same on every node. */
 type LocalCall = (calls: ScriptCalls, argv: readonly Bytes[]) => Reply;
@@ -135,8 +140,10 @@ export class ScriptCalls implements ScriptHost {
   readonly countsHost: boolean;
   readonly countsConversions: boolean;
   readonly limitsNesting: boolean;
-  /** The work units granted beyond `unitsMax`: see `#addCredit`. */
+  /** The work units granted beyond `unitsMax` (see `#addCredit`), or withdrawn to end a trial. */
   credit = 0;
+  /** Whether the script has published or logged a message. */
+  hasOutput = false;
   /**
    * Whether the script has called a write command. If so, later writes are allowed even when there
    * is no space.
@@ -180,13 +187,17 @@ export class ScriptCalls implements ScriptHost {
 
   call(request: readonly Bytes[], protocol: 2 | 3): Bytes {
     const argv = this.#undoRename(request);
+    const { trial } = this.#context;
     const memory = this.#memory;
     // `held` is temporary memory, which ends with the call. `kept` stays until the next flush.
     const { held: heldBefore, kept: keptBefore } = memory;
     const { work } = this.#context.ops;
     const { changes, listedKeys } = work;
-    const reply = encodeForScript(this.#run(argv), protocol);
-    if (work.isCalibrated) this.#addCredit(argv, work.changes - changes, listedKeys);
+    const reply = encodeForScript(trial?.hasEffect ? HAS_EFFECT : this.#run(argv), protocol);
+    // The script may catch the error, so it also loses its budget. An exception would stop it too,
+    // but would cost a new Lua instance.
+    if (trial?.hasEffect) this.credit -= SCRIPT_UNITS_MAX;
+    else if (work.isCalibrated) this.#addCredit(argv, work.changes - changes, listedKeys);
     memory.held = heldBefore;
     // A write keeps at least the size of its arguments, because the change stores them and they are
     // not part of the log entry.
@@ -272,7 +283,16 @@ export class ScriptCalls implements ScriptHost {
   }
 
   log(level: number, text: Bytes): void {
+    if (this.#endTrial()) return;
+    this.hasOutput = true;
     this.#surroundings.outlets.log(level, text);
+  }
+
+  /** Call it before an effect. Returns true if the run is a trial, which must then not have it. */
+  #endTrial(): boolean {
+    const { trial } = this.#context;
+    if (trial !== undefined) trial.hasEffect = true;
+    return trial !== undefined;
   }
 
   seed(): number {
@@ -299,6 +319,8 @@ export class ScriptCalls implements ScriptHost {
 
   /** PUBLISH: returns the number of receivers that the client's node has logged with the script. */
   publish(space: "channel" | "shard", argv: readonly Bytes[]): Reply {
+    if (this.#endTrial()) return HAS_EFFECT;
+    this.hasOutput = true;
     const { tenant, ops, callObserver } = this.#context;
     const { outlets } = this.#surroundings;
     const reply = this.version < SINCE.noInventedNumbers ? 0 : this.#receiversOf(space, argv[1]);
@@ -382,6 +404,8 @@ export class ScriptCalls implements ScriptHost {
     if (!isAllowed || command.noScript) return NOT_ALLOWED;
     const denial = this.#denial(command, argv);
     if (denial !== undefined) {
+      // A denial goes to the ACL log.
+      if (this.#endTrial()) return HAS_EFFECT;
       this.#context.scriptUser?.refused?.(denial);
       return scriptDenialReply(denial, this.#context.scriptUser!.name, this.version);
     }
@@ -415,6 +439,7 @@ export class ScriptCalls implements ScriptHost {
     if (command.path === "read") this.#context.onScriptRead?.(command, argv);
     else {
       this.#hasWritten = true;
+      if (this.#context.trial !== undefined) return this.#tryWrite(command, argv);
       this.#mayStore = this.version < SINCE.uncountedValues || !onlyFrees(command);
     }
     const reply = runCommand(this.#context, command, argv);
@@ -427,6 +452,14 @@ export class ScriptCalls implements ScriptHost {
     if (this.version >= SINCE.noInventedNumbers) return IDLE_TIME_UNKNOWN;
     this.hasLegacyIdleTime = true;
     return legacyIdleTime(this.#source.text);
+  }
+
+  /** In a trial: returns the reply of a write that changes nothing, or else ends the trial. */
+  #tryWrite(command: DataCommand, argv: readonly Bytes[]): Reply {
+    const reply = noopReplyOf(this.#context, command, argv);
+    if (reply !== undefined) return reply;
+    this.#endTrial();
+    return HAS_EFFECT;
   }
 }
 

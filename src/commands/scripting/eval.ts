@@ -17,11 +17,11 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
   type DataRun,
+  type DataTraits,
   NOT_IN_SCRIPTS,
   readCommand,
   READING_SCRIPT,
   writeCommand,
-  WRITING_SCRIPT,
 } from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, oneLine } from "../help.ts";
@@ -200,7 +200,8 @@ export function runLua(
     slots: scriptSlots,
   });
   const args = argv.slice(3 + keyCount);
-  const { db } = context;
+  const { db, trial, ops: { work } } = context;
+  const changesBefore = work.changes;
   context.isInScript = true;
   const outcome = surroundings.engine.run(
     atVersion(source, context.version),
@@ -212,6 +213,14 @@ export function runLua(
   context.isInScript = false;
   context.db = db;
   calls.recordEnd(outcome.bytes.length);
+  if (trial?.hasEffect) {
+    surroundings.idleScripts.recordFailedTrial(context.tenantId, name);
+    return null;
+  }
+  if (trial === undefined && !context.isLocal && context.callObserver !== undefined) {
+    const hasEffect = calls.hasOutput || work.changes !== changesBefore;
+    surroundings.idleScripts.recordLoggedRun(context.tenantId, name, hasEffect);
+  }
   chargeRun(context, outcome);
   return replyOf(outcome, name, calls, context.tenant);
 }
@@ -243,10 +252,34 @@ function evaluate(find: FindScript, isRead: boolean, commands: CommandTable): Da
     if (find === bySha1 && argv[1].length !== SHA1_HEX_LENGTH) return NO_SCRIPT;
     const keyCount = keyCountOf(argv);
     if (keyCount instanceof ErrorReply) return keyCount;
+    if (context.trial !== undefined && changesCache(context, sha1Of(find, argv))) {
+      context.trial.hasEffect = true;
+      return null;
+    }
     const script = find(context, argv[1], isRead);
     if (script instanceof ErrorReply) return script;
     return runScript(context, argv, keyCount, script, isRead, commands);
   };
+}
+
+function sha1Of(find: FindScript, argv: readonly Bytes[]): Bytes {
+  return find === bySha1 ? argv[1].toLowerCase() : nameOfScript(argv[1]);
+}
+
+/** Whether a run of this script may add it to the replicated cache, or move it there. */
+function changesCache(context: DataContext, sha1: Bytes): boolean {
+  const { table } = surroundingsOf(context);
+  return table.find(context.tenantId, sha1) === undefined ||
+    table.needsRenewal(context.tenantId, sha1, "evaluated");
+}
+
+/** The traits of a command that runs a script that may write. `nameOf`: as `RunnableScript.name`. */
+export function writingScript(nameOf: (argv: readonly Bytes[]) => Bytes): DataTraits {
+  const seemsNoop = (context: DataContext, argv: readonly Bytes[]) => {
+    const { idleScripts } = surroundingsOf(context);
+    return !idleScripts.isEmpty && idleScripts.has(context.tenantId, nameOf(argv));
+  };
+  return { ...READING_SCRIPT, refusedOnReplica: false, seemsNoop };
 }
 
 /** SCRIPT LOAD script */
@@ -306,9 +339,13 @@ const HELP_LINES = [
 /** EVAL and its variants. A script is one command in the log, or a read with the _RO variants. */
 export function scriptCommands(commands: CommandTable): readonly Command[] {
   const changesScripts = { ...NOT_IN_SCRIPTS, countsAsWrite: false, refusedOnReplica: false };
+  const writing = (name: string, find: FindScript) => {
+    const traits = writingScript((argv) => sha1Of(find, argv));
+    return writeCommand(name, -3, evaluate(find, /* isRead */ false, commands), traits);
+  };
   return [
-    writeCommand("eval", -3, evaluate(byText, /* isRead */ false, commands), WRITING_SCRIPT),
-    writeCommand("evalsha", -3, evaluate(bySha1, /* isRead */ false, commands), WRITING_SCRIPT),
+    writing("eval", byText),
+    writing("evalsha", bySha1),
     readCommand("eval_ro", -3, evaluate(byText, /* isRead */ true, commands), READING_SCRIPT),
     readCommand("evalsha_ro", -3, evaluate(bySha1, /* isRead */ true, commands), READING_SCRIPT),
     localContainer("script", [

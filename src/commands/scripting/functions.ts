@@ -8,7 +8,6 @@ import {
   readCommand,
   READING_SCRIPT,
   writeCommand,
-  WRITING_SCRIPT,
 } from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import { hasRightFooter, WRONG_FOOTER } from "../keys/dump.ts";
@@ -20,7 +19,14 @@ import { OptionParser } from "../option_parser.ts";
 import { optionName } from "../parse.ts";
 import { BadDump, Reader } from "../rdb/reader.ts";
 import { writeString } from "../rdb/writer.ts";
-import { keyCountOf, NOT_BUSY, runLua, surroundingsOf, WRITE_FLAG_IN_READ } from "./eval.ts";
+import {
+  keyCountOf,
+  NOT_BUSY,
+  runLua,
+  surroundingsOf,
+  WRITE_FLAG_IN_READ,
+  writingScript,
+} from "./eval.ts";
 import type { CommandTable } from "./calls.ts";
 import { verbatim } from "../rewrite.ts";
 import { chargeLoad, compileMeterOf } from "./metering.ts";
@@ -198,8 +204,9 @@ const HELP_LINES = [
 /** FUNCTION and FCALL. The libraries of functions are a part of the replicated state. */
 export function functionCommands(commands: CommandTable): readonly Command[] {
   const changesLibraries = { ...NOT_IN_SCRIPTS, rewrite: verbatim, changesFunctions: true };
+  const writingFunction = writingScript((argv) => argv[1]);
   return [
-    writeCommand("fcall", -3, fcallHandler(/* isRead */ false, commands), WRITING_SCRIPT),
+    writeCommand("fcall", -3, fcallHandler(/* isRead */ false, commands), writingFunction),
     readCommand("fcall_ro", -3, fcallHandler(/* isRead */ true, commands), READING_SCRIPT),
     localContainer("function", [
       ["kill", 2, () => NOT_BUSY],

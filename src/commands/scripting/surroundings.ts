@@ -3,6 +3,7 @@ import { LIBRARIES_BYTES_MAX, SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts"
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { scopedName, splitScopedName, type TenantId } from "../../storage/databases.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
+import { IdleScripts } from "./idle_scripts.ts";
 import { Libraries } from "./library.ts";
 import { LuaEngine } from "../../scripting/lua_engine.ts";
 import { ScriptsTable } from "../../storage/metadata/scripts.ts";
@@ -69,6 +70,7 @@ let engine: LuaEngine | undefined;
  */
 export class ScriptSurroundings {
   readonly table: ScriptsTable;
+  readonly idleScripts: IdleScripts = new IdleScripts();
   readonly #libraryTable: RowsTable;
   readonly #libraries = new Map<TenantId, Libraries>();
   outlets: ScriptOutlets = NO_OUTLETS;

@@ -19,7 +19,7 @@ import { parseAtLeast, parseOffset } from "../parse.ts";
 import { nextDeliveryCount } from "./counters.ts";
 import { meteredEntryReply, parseId, parseRangeStart } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
-import { mustRecordAttempt, recordAttempt, touchConsumer } from "./read_group.ts";
+import { notePoll, recordAttempt, touchConsumer } from "./read_group.ts";
 import type { Commands } from "../rewrite.ts";
 import { claimCommands, leadingIds, setIdCommand, withIds } from "./rewrites.ts";
 
@@ -120,7 +120,7 @@ function xclaimNoop(context: DataContext, argv: readonly Bytes[]): Reply | undef
   if (request instanceof ErrorReply) return request;
   const { stream, group } = found;
   const { minIdleMs, ids, options } = request;
-  if (mustRecordAttempt(context, group, argv[3])) return undefined;
+  if (!notePoll(context, argv[1], group, argv[3])) return undefined;
   if (compareIds(options.lastId, group.lastId) > 0) return undefined;
   const wouldChange = (id: StreamId): boolean => {
     const pending = group.pending(id);
@@ -271,7 +271,7 @@ function xautoclaimNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
   const found = findGroup(context, argv, "read");
   if (found instanceof ErrorReply) return found;
   const { stream, group } = found;
-  if (mustRecordAttempt(context, group, argv[3])) return undefined;
+  if (!notePoll(context, argv[1], group, argv[3])) return undefined;
   let attemptsLeft = request.count * ATTEMPTS_PER_ENTRY;
   if (Math.min(attemptsLeft, group.pendingCount) > NOOP_ATTEMPTS_MAX) return undefined;
   for (const pending of group.pendingFrom(request.start)) {

@@ -54,7 +54,9 @@ function streamInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.version >= SINCE.redis88Streams || stream.produced.isUsed) {
     pushAll(head, producedInfo(stream.produced, context.wallMs));
   }
-  if (count !== undefined) return new MapReply([...head, ...fullInfo(stream, count, context)]);
+  if (count !== undefined) {
+    return new MapReply([...head, ...fullInfo(argv[2], stream, count, context)]);
+  }
   return new MapReply([
     ...head,
     ["groups", stream.groups().length],
@@ -89,7 +91,17 @@ function parseFull(argv: readonly Bytes[]): number | undefined | ErrorReply {
   return count < 0 ? FULL_COUNT_DEFAULT : count;
 }
 
+/** A group's consumers. Outside the log, their seen times include the polls that were not logged. */
+function consumersOf(context: DataContext, key: Bytes, group: StreamGroup): StreamConsumer[] {
+  const polls = context.isLocal || context.trial !== undefined ? context.polls : undefined;
+  return group.consumers().map((consumer) => {
+    const polledAtMs = polls?.lastMs([context.db, key, group.name, consumer.name]) ?? 0;
+    return polledAtMs > consumer.seenAtMs ? { ...consumer, seenAtMs: polledAtMs } : consumer;
+  });
+}
+
 function fullInfo(
+  key: Bytes,
   stream: StreamOperations,
   count: number,
   context: DataContext,
@@ -99,11 +111,12 @@ function fullInfo(
     if (context.version >= SINCE.countedCopies) context.collectReply(entry.words);
     return entryReply(entry);
   });
-  const groups = stream.groups().map((group) => fullGroup(stream, group, count, context));
+  const groups = stream.groups().map((group) => fullGroup(key, stream, group, count, context));
   return [["entries", entries], ["groups", groups]];
 }
 
 function fullGroup(
+  key: Bytes,
   stream: StreamOperations,
   group: StreamGroup,
   count: number,
@@ -124,7 +137,9 @@ function fullGroup(
     ["pending", pending],
     [
       "consumers",
-      group.consumers().map((consumer) => fullConsumer(group, consumer, count, context)),
+      consumersOf(context, key, group).map((consumer) =>
+        fullConsumer(group, consumer, count, context)
+      ),
     ],
   ]);
 }
@@ -203,7 +218,7 @@ function consumersInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   const group = stream.group(argv[3]);
   if (group === undefined) return noGroupError(argv[2], argv[3]);
   const elapsedSince = (atMs: number) => Math.max(0, context.nowMs - atMs);
-  const consumers = group.consumers();
+  const consumers = consumersOf(context, argv[2], group);
   context.chargeRow(consumers.length * MAP_ITEMS);
   return consumers.map(({ name, pendingCount, seenAtMs, activeAtMs }) =>
     new MapReply([

@@ -122,7 +122,7 @@ function emptyReply(context: DataContext, request: ReadRequest): Reply | undefin
     if (id instanceof ErrorReply) return id;
     const stream = context.read(key, "stream") as StreamOperations;
     const group = stream.group(request.group)!;
-    if (mustRecordAttempt(context, group, consumer)) return undefined;
+    if (!notePoll(context, key, group, consumer)) return undefined;
     if (isMaxId(id)) {
       const { lastEntryId } = stream;
       if (lastEntryId !== undefined && compareIds(lastEntryId, group.lastId) > 0) return undefined;
@@ -287,11 +287,8 @@ function claim(
   return [idText(entry), entry.words, shownIdleMs, earlierDeliveries];
 }
 
-/**
- * Whether a read or claim that finds nothing must still write, to create the consumer or to update
- * its seen time.
- */
-export function mustRecordAttempt(
+/** Whether a read or claim that finds nothing creates the consumer, or updates its seen time. */
+function mustRecordAttempt(
   { nowMs, version }: DataContext,
   group: StreamGroup,
   consumer: Bytes,
@@ -299,6 +296,22 @@ export function mustRecordAttempt(
   if (version < SINCE.idleConsumersSeen) return false;
   const seenAtMs = group.consumer(consumer)?.seenAtMs;
   return seenAtMs === undefined || nowMs - seenAtMs >= SEEN_UPDATE_INTERVAL_MS;
+}
+
+/**
+ * For the no-op check of a read or claim: notes the attempt outside the log. Returns false if it
+ * must be logged. The seen time of a consumer with pending entries stays in the log, because
+ * applications delete consumers by that time, and the pending entries with them.
+ */
+export function notePoll(
+  context: DataContext,
+  key: Bytes,
+  group: StreamGroup,
+  consumer: Bytes,
+): boolean {
+  const isNoted = group.consumer(consumer)?.pendingCount === 0 &&
+    context.polls?.record([context.db, key, group.name, consumer], context.nowMs);
+  return isNoted || !mustRecordAttempt(context, group, consumer);
 }
 
 /**

@@ -18,6 +18,8 @@ export interface BackupSource {
   onBackupMissing?(place: string): void;
   readonly log: LogReader;
   applied(): Pick<AppliedState, "index" | "term" | "version" | "digest" | "logTimeMs" | "wall">;
+  /** The last applied entry that may have changed data. Later ones only block clients, or read. */
+  lastChangeIndex(): number;
   /** Log time now, in milliseconds. */
   logTimeMs(): number;
   /**

@@ -185,6 +185,7 @@ export class TermWriter implements ChainOwner {
   }
 
   hurryLog(): void {
+    this.#round.untilIndex = this.#options.source.applied().index;
     if (this.#round.error === undefined) this.#round.dueMs = 0;
   }
 
@@ -329,10 +330,13 @@ export class TermWriter implements ChainOwner {
     const { source, logEveryMs } = this.#options;
     const { shipper } = chain;
     const { index } = source.applied();
+    // Entries that change no data wait for one that does, or take the place of an idle marker.
+    const isUrgent = shipper.position < source.lastChangeIndex() || this.#isHurried ||
+      nowMs >= this.#idleMarkDueMs;
     // Entries applied meanwhile wait for the next round, because each segment costs a write.
-    if (shipper.position >= this.#round.untilIndex) this.#round.untilIndex = index;
+    if (isUrgent && shipper.position >= this.#round.untilIndex) this.#round.untilIndex = index;
     const nextIdleMarkMs = nowMs + Math.max(IDLE_MARK_MS, logEveryMs);
-    if (shipper.position < index) {
+    if (shipper.position < Math.min(index, this.#round.untilIndex)) {
       this.#idleMarkDueMs = nextIdleMarkMs;
       if (!await shipper.ship()) return this.#abandon(chain, COMPACTED);
     } else if (nowMs >= this.#idleMarkDueMs && source.log.lastIndex === shipper.position) {

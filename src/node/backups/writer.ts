@@ -248,8 +248,11 @@ export class BackupWriter {
   #findOldestMissing(): void {
     if (this.#oldestMissingMs !== undefined || this.#restorableIndex === undefined) return;
     const { source } = this.#options;
-    const from = Math.max(this.#searchedIndex + 1, source.log.firstIndex);
     const { index } = source.applied();
+    if (source.lastChangeIndex() <= this.#searchedIndex) {
+      this.#searchedIndex = Math.max(this.#searchedIndex, index);
+    }
+    const from = Math.max(this.#searchedIndex + 1, source.log.firstIndex);
     if (from > index) return;
     for (const entry of source.log.entries(from, index + 1, SEARCH_BYTES) ?? []) {
       this.#searchedIndex = entry.index;

@@ -2,6 +2,7 @@ import { Prng } from "../../base/prng.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { type DataCommand, withUniformShape } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
+import { mayBeNoop, noopReplyOf } from "../../commands/noops.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
@@ -11,6 +12,7 @@ import type { Waiting } from "../../commands/waiting_part.ts";
 import type { NoopCheck, Pending } from "../clients/session.ts";
 import { isStale } from "../../commands/levels.ts";
 import type { ClientRequest } from "../clients/request.ts";
+import { withoutWrappers } from "../entries/run_as.ts";
 
 /**
  * A write with more arguments or bytes than these limits goes straight to the log, because a second
@@ -45,7 +47,7 @@ export interface TriedWrite {
  *
  * A tried write is checked twice with its command's `noopReply`:
  * - On arrival, against this node's current data, so that a write that changes something goes to
- *   the log without delay.
+ *   the log without delay. For a script, a prediction replaces this check (`seemsNoop`).
  * - At a read index, like any linearizable read. This check gives the reply, or `NOT_A_NOOP` if the
  *   write must go to the log after all.
  */
@@ -54,12 +56,17 @@ export class Noops {
   readonly #source: Pick<SourceTable, "isFollowing">;
   readonly #context: DataContext;
   /** Caches the result of `#asRead` for each write command. */
-  readonly #readsByWrite = new Map<DataCommand, DataCommand>();
+  readonly #readsByWrite = new WeakMap<DataCommand, DataCommand>();
 
-  constructor(ops: RedisOperations, source: Pick<SourceTable, "isFollowing">) {
+  constructor(
+    ops: RedisOperations,
+    source: Pick<SourceTable, "isFollowing">,
+    { scripting, polls }: Partial<Pick<DataContext, "scripting" | "polls">> = {},
+  ) {
     this.#ops = ops;
     this.#source = source;
-    this.#context = new DataContext(ops, new Prng(0));
+    this.#context = new DataContext(ops, new Prng(0), { scripting });
+    this.#context.polls = polls;
   }
 
   /** Runs the first check. Returns undefined if the write must go to the log. */
@@ -67,7 +74,7 @@ export class Noops {
     const { session, command } = request;
     // While the client has an earlier command in the log, the current data do not show what this
     // write will find.
-    if (command.noopReply === undefined || session.pendingLog > 0) return undefined;
+    if (!mayBeNoop(command) || session.pendingLog > 0) return undefined;
     const reply = isStale(session.consistency) ? NOT_A_NOOP : this.#firstCheck(request);
     if (reply === NOT_A_NOOP) return undefined;
     let read = this.#readsByWrite.get(command);
@@ -98,13 +105,19 @@ export class Noops {
     });
   }
 
-  /** The reply of a write that would not change the current local data, or else `NOT_A_NOOP`. */
-  #firstCheck({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): Reply {
-    if (argv.length > TRIED_ARGUMENTS_MAX) return NOT_A_NOOP;
-    const { logTimeMs } = this.#ops.applied;
-    const check = (context: DataContext) => this.#noopReplyOf(command, context, argv);
-    const reply = this.#inspect(db, logTimeMs, check);
-    return reply === undefined || bytes > TRIED_BYTES_MAX ? NOT_A_NOOP : reply;
+  /**
+   * The reply of a write that would not change the current local data, or else `NOT_A_NOOP`. For a
+   * prediction, the reply is null.
+   */
+  #firstCheck({ session, command, argv, bytes }: ClientRequest<DataCommand>): Reply {
+    if (argv.length > TRIED_ARGUMENTS_MAX || bytes > TRIED_BYTES_MAX) return NOT_A_NOOP;
+    const reply = this.#inspect(session.db, this.#ops.applied.logTimeMs, (context) => {
+      if (command.seemsNoop === undefined) return noopReplyOf(context, command, argv);
+      // Client-side caching records the reads of a script, so a trial would have an effect.
+      if (session.tracking !== undefined) return undefined;
+      return command.seemsNoop(context, withoutWrappers(argv)) ? null : undefined;
+    });
+    return reply === undefined ? NOT_A_NOOP : reply;
   }
 
   /** Runs a check of the current local data. Returns undefined if the check could not finish. */
@@ -132,6 +145,7 @@ export class Noops {
       path: "read",
       tries: command,
       noopReply: undefined,
+      seemsNoop: undefined,
       waiting: undefined,
       run: (context, argv) => {
         // The log refuses writes while the cluster follows another server.
@@ -139,19 +153,17 @@ export class Noops {
         // Run the check as a write would run, so that its lookups count as neither keyspace hits
         // nor misses.
         context.isLocal = false;
+        const { hits, misses } = context.lookups;
         try {
-          return this.#noopReplyOf(command, context, argv);
+          const reply = noopReplyOf(context, command, argv);
+          if (reply !== undefined) return reply;
+          // A script's reads are counted when it runs again in the log.
+          Object.assign(context.lookups, { hits, misses });
+          return NOT_A_NOOP;
         } finally {
           context.isLocal = true;
         }
       },
     };
-  }
-
-  #noopReplyOf(command: DataCommand, context: DataContext, argv: readonly Bytes[]): Reply {
-    context.hasSeenExpired = false;
-    const reply = command.noopReply!(context, argv);
-    // An expired key must be deleted through the log, so the write is not a no-op.
-    return reply === undefined || context.hasSeenExpired ? NOT_A_NOOP : reply;
   }
 }

@@ -44,7 +44,8 @@ export interface ReadsOptions
   readonly time: LogClock;
   readonly prng: Prng;
   readonly scripting: ScriptSurroundings;
-  readonly metadata: Pick<Metadata, "source" | "settings" | "tenants">;
+  readonly metadata: Pick<Metadata, "source" | "settings" | "tenants" | "users">;
+  readonly polls?: DataContext["polls"];
   readonly countForTenant: DataContext["countForTenant"];
   readonly link: PeerLink;
   /**
@@ -163,16 +164,18 @@ export class Reads {
     this.#options = options;
     this.#nextRoundId = (options.incarnation % INCARNATIONS) * ROUNDS_PER_INCARNATION + 1;
     this.#timer = new CallTimer(stopwatchOf(options.clock));
-    const { scripting, metadata: { settings, tenants } } = options;
+    const { scripting, metadata: { settings, tenants, users } } = options;
     this.#context = new DataContext(options.ops, options.prng, {
       scripting,
       settings,
       tenants,
+      users,
       readPrng: options.prng,
     });
     this.#context.countForTenant = options.countForTenant;
+    this.#context.polls = options.polls;
     this.#calls = new HeldCalls(scripting, stopwatchOf(options.clock));
-    this.noops = new Noops(options.ops, options.metadata.source);
+    this.noops = new Noops(options.ops, options.metadata.source, options);
     this.shortReads = new ShortReads(options.ops, tenants);
     this.#cold = new ColdReads(options);
     this.#waitingReads = new WaitingReads({

@@ -6,7 +6,7 @@ import { refusalAtReplica, runCommand } from "../../commands/run.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import { WaitingCommands } from "../features/blocked_clients/waiting_commands.ts";
+import { CANCEL_NAME, WaitingCommands } from "../features/blocked_clients/waiting_commands.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { digestReply } from "../cluster/digest.ts";
 import type { BatchCommand, Origin, Run, Segment } from "../entries/batch.ts";
@@ -104,6 +104,8 @@ export class CommandRunner {
       if (command.path === "read") proxySessions.read(proxySession, logged);
       else command = proxySessions.withoutClient(command, ticket!);
     }
+
+    if (!(command instanceof ErrorReply) && isKeyCommand(command, logged)) progress.keyCommands++;
 
     // A read is in the log only to order it with writes, so it runs only on its client's node.
     if (!(command instanceof ErrorReply) && (command.path === "write" || client !== undefined)) {
@@ -244,6 +246,12 @@ export class CommandRunner {
     pending.session.onGiveUp?.();
     this.#parts.local.reply(pending, reply, /* durationMs */ 0);
   }
+}
+
+/** Whether a command changes nothing but keys and the list of blocked clients. */
+function isKeyCommand(command: DataCommand, { argv }: BatchCommand): boolean {
+  if (command.isStep) return argv[0] === CANCEL_NAME;
+  return command.changesOnlyKeys || command.waiting !== undefined || command.path === "read";
 }
 
 function originOf({ node, incarnation }: Segment, sequence: number): Origin {

@@ -33,6 +33,7 @@ export interface LocalReplies extends Pick<GroupClients, "reply">, Pick<Writes, 
   recordExpiryPass(durationMs: number): void;
   /** A command has made its changes. `session`: its session, if that is on this node. */
   onCommandApplied(session?: Session): void;
+  readonly polls?: DataContext["polls"];
   readonly countForTenant?: DataContext["countForTenant"];
   /** A command of a tenant is applied, so its data may grow. */
   onTenantWrite?(tenant: TenantId): void;

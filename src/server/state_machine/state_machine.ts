@@ -116,6 +116,7 @@ export class StateMachine implements EntryApplier {
       this.expiredKeys++;
       this.expiredAtWrite++;
     };
+    context.polls = local.polls;
     context.onFlush = () => notifications.flushed(context.tenantId);
     context.countForTenant = (tenant, event) => {
       if (!replay.isActive) local.countForTenant?.(tenant, event);
@@ -193,6 +194,9 @@ export class StateMachine implements EntryApplier {
   applyOnce(entry: Entry): void {
     const progress = this.#beginEntry(entry);
     const { state } = progress;
+    const { wall } = state;
+    const { recorder } = this.#metadata.changes;
+    const { touchCount } = recorder;
     if (entry.kind === "normal") {
       const batch = entry.local as Batch | undefined ?? decodeBatch(entry.data);
       this.#advanceTime(state, batch);
@@ -201,7 +205,9 @@ export class StateMachine implements EntryApplier {
       for (const segment of batch.segments) this.#applySegment(progress, segment);
     } else if (entry.kind === "noop") this.#applyNoop(state, entry);
     else if (entry.kind === "configuration") this.#applyConfiguration(state, entry);
-    this.#endEntry(state, entry);
+    const changesNoData = entry.kind === "normal" && progress.keyCommands === progress.position &&
+      recorder.touchCount === touchCount && state.wall === wall;
+    this.#endEntry(state, entry, changesNoData);
   }
 
   #beginEntry(entry: Entry): EntryProgress {
@@ -322,14 +328,14 @@ export class StateMachine implements EntryApplier {
     this.#pieces.dropNonMembers(new Set(memberIds(decodeConfiguration(data))));
   }
 
-  #endEntry(state: AppliedState, entry: Entry): void {
+  #endEntry(state: AppliedState, entry: Entry, changesNoData: boolean): void {
     // Recent entries stay in memory for peers, but their decoded batch is not needed any more.
     (entry as { local?: unknown }).local = undefined;
     this.#metadata.changes.endEntry(state.index, state.logTimeMs + state.wall.offsetMs);
     if (entry.kind === "normal") this.#local.effects?.endEntry(state.index);
     // A command may have raised the version.
     state.version = this.#context.version;
-    this.#ops.setApplied(state);
+    this.#ops.setApplied(state, changesNoData);
     if (this.undo.hasFailedSteps) this.undo.onEntryApplied();
   }
 

@@ -14,6 +14,8 @@ export interface EntryProgress {
   readonly state: AppliedState;
   /** The number of the current command in the entry. */
   position: number;
+  /** How many of the commands so far can change no data other than keys. */
+  keyCommands: number;
   /** The number of the current step. */
   step: number;
   /** Whether that step is running, so that an exception belongs to it and can be undone. */
@@ -28,7 +30,7 @@ export function progressOf(
   { logTimeMs, wall, digest, origins, configuration, version }: Readonly<AppliedState>,
 ): EntryProgress {
   const state = { index, term, logTimeMs, wall, digest, origins, configuration, version };
-  return { state, position: 0, step: 0, isRunning: false, client: undefined };
+  return { state, position: 0, keyCommands: 0, step: 0, isRunning: false, client: undefined };
 }
 
 export interface StepsOptions {

@@ -12,6 +12,8 @@ const ENTRY_READ_MS = 0.02;
 const DISK_LOW_IDLE_MS = 50;
 /** Replaces `flushAgeMs` on a nearly full disk. */
 const DISK_LOW_AGE_MS = 4000;
+/** Entries that change no data are flushed when they are this many times `flushAgeMs` old. */
+const NO_CHANGE_AGES = 20;
 /** The maximum age of changes while the chunks of a large command are arriving. */
 const UNFINISHED_AGE_MS = 16_000;
 
@@ -83,12 +85,14 @@ export class FlushSchedule {
   /** Whether the log is too long, so that a flush must start immediately to allow compaction. */
   isUrgent = false;
   readonly #options: FlushScheduleOptions;
-  /** The applied index at the last call of `waitMs`. */
+  /** The index of the last change of data that `waitMs` has seen. */
   #seenIndex: number;
-  /** When `waitMs` last saw a new applied index. */
+  /** When `waitMs` last saw a new change of data. */
   #lastChangeAtMs = 0;
-  /** When `waitMs` first saw a change after the last flush began. */
+  /** When `waitMs` first saw a change of data after the last flush began. */
   #firstChangeAtMs: number | undefined;
+  /** When `waitMs` was first called after the last flush began. */
+  #firstEntryAtMs: number | undefined;
   /** The estimated time to replay the entries since the last flush began. */
   #replayMs = 0;
 
@@ -102,8 +106,11 @@ export class FlushSchedule {
     this.#replayMs += ms + entries * ENTRY_READ_MS;
   }
 
-  /** Milliseconds until the next flush must start. Call this only if there are changes. */
-  waitMs(pending: PendingChanges, appliedIndex: number): number {
+  /**
+   * Milliseconds until the next flush must start. Call this only if there is something to flush.
+   * `lastChangeIndex`: the last entry that may have changed data.
+   */
+  waitMs(pending: PendingChanges, lastChangeIndex: number): number {
     const { cacheBytes, flushIdleMs, flushAgeMs, flushKeys, now } = this.#options;
     const { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished, isDiskLow } = pending;
     if (this.isUrgent) return 0;
@@ -113,14 +120,20 @@ export class FlushSchedule {
     if (hasMuchNewData && (isDiskLow || newBytes >= dirtyBytes * NEW_IN_FLUSH_MIN)) return 0;
     if (feedBytes > Math.min(cacheBytes * NEW_DATA_SHARE, FEED_BYTES_MAX)) return 0;
     const nowMs = now();
-    this.#firstChangeAtMs ??= nowMs;
-    if (appliedIndex !== this.#seenIndex) {
-      this.#seenIndex = appliedIndex;
+    this.#firstEntryAtMs ??= nowMs;
+    if (lastChangeIndex !== this.#seenIndex) {
+      this.#seenIndex = lastChangeIndex;
       this.#lastChangeAtMs = nowMs;
+      this.#firstChangeAtMs ??= nowMs;
     }
-    if (isUnfinished) return Math.max(0, this.#firstChangeAtMs + UNFINISHED_AGE_MS - nowMs);
+    if (isUnfinished) return Math.max(0, this.#firstEntryAtMs + UNFINISHED_AGE_MS - nowMs);
     if (this.#replayMs >= (this.#options.hasTenants?.() ? TENANTS_REPLAY_MS_MAX : REPLAY_MS_MAX)) {
       return 0;
+    }
+    // On a nearly full disk, a flush also lets the log shrink.
+    if (isDiskLow || dirtyCount > 0) this.#firstChangeAtMs ??= nowMs;
+    if (this.#firstChangeAtMs === undefined) {
+      return Math.max(0, this.#firstEntryAtMs + NO_CHANGE_AGES * flushAgeMs - nowMs);
     }
     const dueMs = Math.min(
       this.#lastChangeAtMs + (isDiskLow ? DISK_LOW_IDLE_MS : flushIdleMs),
@@ -130,9 +143,10 @@ export class FlushSchedule {
   }
 
   /** Notes that a flush with all present changes has started. */
-  onFlushStarted(): void {
+  onFlushStarted(lastChangeIndex: number): void {
+    this.#seenIndex = lastChangeIndex;
     this.isUrgent = false;
-    this.#firstChangeAtMs = undefined;
+    this.#firstChangeAtMs = this.#firstEntryAtMs = undefined;
     this.#replayMs = 0;
   }
 }

@@ -9,7 +9,7 @@ const POLL_MS = 5;
 /** What a wait for a flush uses of the state. */
 export type FlushedState = Pick<
   StateStore,
-  "applied" | "durable" | "schedule" | "flusher" | "retry" | "indexMax"
+  "applied" | "durable" | "schedule" | "flusher" | "retry" | "indexMax" | "onFlushDue"
 >;
 
 /**
@@ -37,6 +37,7 @@ export async function awaitFlush(
       );
     }
     ops.schedule.isUrgent = true;
+    ops.onFlushDue();
     const startMs = clock.monotonicMs();
     await sleep(clock, POLL_MS);
     if (isBlocked) blockedMs += clock.monotonicMs() - startMs;

@@ -61,6 +61,8 @@ export class OpenState implements KeyspaceContext {
   readonly labels: LabelIndex = new LabelIndex(() => this.keyspaces);
   readonly shards: ShardTable;
   applied: AppliedState;
+  /** The last entry that may have changed data. */
+  lastChangeIndex: number;
   willChange: KeyspaceContext["willChange"];
   /** Whether anything changed since the last `setApplied`. */
   isMidEntry = false;
@@ -80,6 +82,7 @@ export class OpenState implements KeyspaceContext {
     this.tables = new StateTables(sql, options.misses, onAllocate);
     const { applied, version } = this.tables.applied();
     this.applied = applied;
+    this.lastChangeIndex = applied.index;
     this.work = options.work;
     this.shards = options.shards;
     this.ledger = new Ledger(version, options.hashSeed, former?.ledger);
@@ -140,7 +143,8 @@ export class OpenState implements KeyspaceContext {
   }
 
   /** Notes that an entry is applied. */
-  setApplied(state: Readonly<AppliedState>): void {
+  setApplied(state: Readonly<AppliedState>, changesNoData = false): void {
+    if (!changesNoData) this.lastChangeIndex = state.index;
     this.labels.endEntry();
     this.isMidEntry = false;
     this.isChanged = true;
@@ -182,7 +186,7 @@ export class OpenState implements KeyspaceContext {
     this.ledger.ownersToPurge = new Set();
     this.ledger.addedBytes = 0;
     this.isChanged = false;
-    this.schedule.onFlushStarted();
+    this.schedule.onFlushStarted(this.lastChangeIndex);
     this.unwritten.onFlushStarted();
   }
 }

@@ -92,6 +92,8 @@ export class StateStore {
   readonly retry = new FlushRetry();
   /** The last entry that is durable in the log. state.db must not get ahead of it. */
   indexMax: () => number = () => Infinity;
+  /** Called when `flushWaitMs` has dropped for a reason other than an applied entry. */
+  onFlushDue: () => void = () => {};
   #isReplacing = false;
   #isClosed = false;
   /**
@@ -173,10 +175,14 @@ export class StateStore {
     return this.state.applied;
   }
 
-  setApplied(state: Readonly<AppliedState>): void {
+  setApplied(state: Readonly<AppliedState>, changesNoData?: boolean): void {
     this.indexes.observer?.endEntry();
     if (state.version > this.applied.version) this.#options.onVersion?.(state.version);
-    this.state.setApplied(state);
+    this.state.setApplied(state, changesNoData);
+  }
+
+  get lastChangeIndex(): number {
+    return this.state.lastChangeIndex;
   }
 
   /** Also times the entries that `run` applies, to estimate how long a replay would take. */
@@ -416,11 +422,11 @@ export class StateStore {
 
   /** The time until a flush must start, in milliseconds. */
   #dueWaitMs(): number {
-    const { isChanged, isMidEntry, applied } = this.state;
+    const { isChanged, isMidEntry, lastChangeIndex } = this.state;
     if (isMidEntry) return Infinity;
     if (this.flusher.hasFailed) return 0;
     if (!isChanged) return Infinity;
     if (this.#holds.size > 0) return CHECKPOINT_WAIT_MS;
-    return this.schedule.waitMs(this.state.pending, applied.index);
+    return this.schedule.waitMs(this.state.pending, lastChangeIndex);
   }
 }

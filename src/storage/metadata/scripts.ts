@@ -105,16 +105,21 @@ export class ScriptsTable extends RowsTable {
   /**
    * Call this when a cached script is loaded again (`origin` is "loaded") or has run ("evaluated").
    * If the script is in the evaluated pool, it becomes the newest script of the pool of `origin`.
-   * After a run, that is skipped while half of the pool is free, so that no row changes.
    */
   renew(tenant: TenantId, sha1: Bytes, origin: ScriptOrigin): void {
+    if (!this.needsRenewal(tenant, sha1, origin)) return;
     const pool = this.#pools.evaluated;
-    if (origin === "evaluated" && pool.bytes <= this.bytesMax / 2) return;
-    const tenantScripts = pool.tenants.get(tenant);
-    const text = tenantScripts?.scripts.get(sha1)?.text;
-    if (text === undefined) return;
-    this.#remove(pool, tenantScripts!, sha1);
+    const tenantScripts = pool.tenants.get(tenant)!;
+    const { text } = tenantScripts.scripts.get(sha1)!;
+    this.#remove(pool, tenantScripts, sha1);
     this.add(tenant, sha1, text, origin);
+  }
+
+  /** Whether `renew` changes a row. After a run, it does not while half of the pool is free. */
+  needsRenewal(tenant: TenantId, sha1: Bytes, origin: ScriptOrigin): boolean {
+    const pool = this.#pools.evaluated;
+    if (origin === "evaluated" && pool.bytes <= this.bytesMax / 2) return false;
+    return pool.tenants.get(tenant)?.scripts.has(sha1) === true;
   }
 
   /** Deletes all scripts of a tenant. */

@@ -223,6 +223,7 @@ export class ModelCluster {
           from <= compacted() ? undefined : log().slice(from - 1, Math.min(to - 1, from + 29)),
       },
       applied,
+      lastChangeIndex: () => applied().index,
       logTimeMs: () => this.site.clock.wallMs(),
       // Heartbeats take longer than any lease lasts.
       confirmedMs: () => at === this.#leader ? this.site.scheduler.nowMs - 500 : -Infinity,

@@ -35,7 +35,7 @@ test.each([[1, 4000], [200_000, 0]])("%d entries that took %d ms start a flush",
   const schedule = make();
   schedule.recordApplied(entries, ms);
   expect(schedule.waitMs(FEW, entries)).toBe(0);
-  schedule.onFlushStarted();
+  schedule.onFlushStarted(entries);
   expect(schedule.waitMs(FEW, entries + 1)).toBe(2000);
 });
 
@@ -43,4 +43,11 @@ test("new data start no flush that would mostly write old data again", () => {
   const added = { ...FEW, addedBytes: 16 * MB };
   expect(make().waitMs({ ...added, dirtyBytes: 20 * MB }, 1)).toBe(0);
   expect(make().waitMs({ ...added, dirtyBytes: 50 * MB }, 1)).toBe(2000);
+});
+
+test("entries that change no data are flushed after ten minutes", () => {
+  const schedule = make();
+  schedule.onFlushStarted(5);
+  expect(schedule.waitMs({ ...FEW, dirtyCount: 0 }, 5)).toBe(600_000);
+  expect(schedule.waitMs(FEW, 9)).toBe(2000);
 });

@@ -76,9 +76,22 @@ export class OwnProxySessions {
     return this.#options.runStep(read, ["session"]);
   }
 
+  /** Whether the ticket of a later command has already recorded a confirmation. */
+  #isRecorded({ kind, id, attempt, confirmed }: Settle): boolean {
+    const record = kind === "confirm" ? this.#options.table.find(id) : undefined;
+    if (record?.attempt !== attempt || record.tail <= confirmed) return false;
+    const isLater = ({ number }: { readonly number: number }) => number > confirmed;
+    return record.pops.every(isLater) && record.replies.every(isLater);
+  }
+
   #sendDue(): void {
-    while (this.#dueSteps.length > 0) {
-      const due = this.#dueSteps.splice(0, STEPS_MAX);
+    const { recorded = [], open = [] } = Object.groupBy(
+      this.#dueSteps.splice(0),
+      ({ step }) => this.#isRecorded(step) ? "recorded" : "open",
+    );
+    for (const { done } of recorded) done(true);
+    while (open.length > 0) {
+      const due = open.splice(0, STEPS_MAX);
       const argv = [PROXY_SESSION_NAME].concat(due.map(({ step }) => JSON.stringify(step)));
       const level = due.some(({ durability }) => durability === "disk") ? "disk" : "memory";
       void this.#options.send(argv, level).then((reply) => {
