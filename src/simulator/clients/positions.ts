@@ -97,7 +97,9 @@ export class PositionClients {
       ALL_KEYS,
       { onClose: () => {}, hasSpace: () => true },
     );
-    const text = stream.next();
+    let text = "";
+    // A stream returns its events in chunks.
+    for (let chunk; !stream.isOver && (chunk = stream.next()) !== "";) text += chunk;
     const fate = this.#fateOf(issued, node);
     const what = `${node.name}, position ${issued.position} of entry ${issued.index}`;
     if (fate === "lost") {
