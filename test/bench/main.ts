@@ -26,6 +26,7 @@ import { LISTED } from "./data/loads.ts";
 import { benchGrowth } from "./growth.ts";
 import { benchKept } from "./kept.ts";
 import { benchHttp } from "./http.ts";
+import { benchIdle } from "./idle.ts";
 import { fill, type Load, runLoad, SCRIPT } from "./load.ts";
 import { benchBulkLoad, benchMillionKeys } from "./million_keys.ts";
 import { benchLargeKeys } from "./large_keys.ts";
@@ -64,6 +65,8 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 --overview [--quick]: common commands beside Redis, in about nine minutes
 
 --manual [--quick] [--fsync-ms 2]: the manual's cluster, with TLS, backups and a proxy
+
+--idle [--quick]: the same cluster with waiting and polling workers, beside three Redis nodes
 
 --peers [--quick] [--build NAME=COMMAND]…: three nodes with TLS beside $ETCD and $REDIS8; needs Go
 
@@ -285,6 +288,7 @@ async function main(): Promise<void> {
       mixes: { type: "boolean", default: false },
       failover: { type: "boolean", default: false },
       manual: { type: "boolean", default: false },
+      idle: { type: "boolean", default: false },
       "fsync-ms": { type: "string", default: "2" },
       peers: { type: "boolean", default: false },
       build: { type: "string", multiple: true, default: [] },
@@ -316,6 +320,10 @@ async function main(): Promise<void> {
     const effort = values.quick ? { rounds: 1, scale: 0.2 } : { rounds: ROUNDS, scale: 1 };
     const blocks = values.overview ? benchOverview(effort) : benchDurability(effort);
     for await (const block of blocks) console.log(`${block}\n`);
+    return;
+  }
+  if (values.idle) {
+    console.log(await benchIdle(values.quick ? 4 : 20));
     return;
   }
   if (values.manual) {

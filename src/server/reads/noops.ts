@@ -1,5 +1,4 @@
 import { Prng } from "../../base/prng.ts";
-import type { Bytes } from "../../base/bytes.ts";
 import { type DataCommand, withUniformShape } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { mayBeNoop, noopReplyOf } from "../../commands/noops.ts";

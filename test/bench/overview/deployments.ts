@@ -94,12 +94,12 @@ export async function slowDisk(delayMs: number): Promise<Environment> {
 }
 
 /** The processor time of all processes so far, in seconds. */
-export function processorSeconds({ pids }: Deployment): number {
+export function processorSeconds({ pids }: Pick<Deployment, "pids">): number {
   return pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
 }
 
 /** The bytes that all processes have written to the disk so far. */
-export function writtenBytes({ pids }: Deployment): number {
+export function writtenBytes({ pids }: Pick<Deployment, "pids">): number {
   const of = (pid: number): number =>
     Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "latin1"))![1]);
   return pids.reduce((sum, pid) => sum + of(pid), 0);

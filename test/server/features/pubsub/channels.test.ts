@@ -24,6 +24,7 @@ function withPeer() {
     configuration: () => ({ ...EMPTY_CONFIGURATION, voters: [1, 2] }),
     majorityContactMs: () => clock.nowMs,
     position: () => 0,
+    whenReached: () => Promise.resolve(),
     startPosition: 0,
     generationBytes: 1024,
     scheduleOutput() {},
