@@ -12,6 +12,9 @@ const ROWS_PER_LATER_READ = 256;
 /** The maximum number of rows in one read. */
 const ROWS_MAX = 2048;
 
+/** How a listing treats the rows of keys that were deleted since the last flush. */
+export type Gaps = "skipped" | "listed";
+
 /** A key's type, with the bytes of a string or the number of elements. */
 export interface KeySize {
   readonly type: KeyType;
@@ -84,8 +87,11 @@ export class KeyPages {
     }
   }
 
-  /** The ids of up to `count` existing keys of a range, descending. Equal on all nodes. */
-  ids({ before, from, count }: IdRange): number[] {
+  /**
+   * The ids of up to `count` existing keys of a range, descending. Equal on all nodes, unless gaps
+   * are `listed` as well, which bounds the work.
+   */
+  ids({ before, from, count }: IdRange, gaps: Gaps = "skipped"): number[] {
     const created = this.#created;
     const { lastId, storedLastId } = created;
     const found: number[] = [];
@@ -98,7 +104,7 @@ export class KeyPages {
     for (let end = Math.min(before, storedLastId + 1); end > from; limit = ROWS_MAX) {
       const stored = this.#tables.ids(this.#slot, { before: end, from, count: limit });
       for (const id of stored) {
-        if (created.isDeleted(id)) continue;
+        if (gaps === "skipped" && created.isDeleted(id)) continue;
         found.push(id);
         if (found.length === count) return found;
       }

@@ -149,7 +149,7 @@ class AverageTtl {
     const random = () => this.#prng.nextUint32() / 2 ** 32;
     const times: number[] = [];
     for (let run = 0; run < RUNS && keyspace.expiring > EARLIEST_MAX; run++) {
-      const before = randomId(keyspace, random).id + 1;
+      const before = randomId(keyspace, random, "listed").id + 1;
       const { found } = keyspace.pages.newestFirst({ before, count: RUN_KEYS, gapsMax: GAPS_MAX });
       for (const { expireAtMs } of found) if (expireAtMs !== NO_EXPIRY) times.push(expireAtMs);
     }

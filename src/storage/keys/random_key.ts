@@ -3,6 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../redis_operations.ts";
+import type { Gaps } from "./key_pages.ts";
 import type { Keyspace } from "./keyspace.ts";
 
 /** The number of keys in the page from which a random key is chosen. */
@@ -99,14 +100,19 @@ interface DrawnId {
 }
 
 /**
- * The id of a random key, the same on every node. The keyspace must not be empty.
+ * The id of a random key, the same on every node. The keyspace must not be empty. `gaps`: as in
+ * `KeyPages.ids`.
  *
  * This is rejection sampling: it draws ids until one is in use, which gives each key the same
  * probability. A miss excludes the unused ids down to the next key from later draws. If the ids are
  * so sparse that all draws miss, it chooses among the keys below the last miss, wrapping around
  * from the oldest key to the newest.
  */
-export function randomId({ pages, keys, created }: Keyspace, random: () => number): DrawnId {
+export function randomId(
+  { pages, keys, created }: Keyspace,
+  random: () => number,
+  gaps?: Gaps,
+): DrawnId {
   const randomBelow = (count: number) => Math.floor(random() * count);
   const ranges = [{ from: 1, count: created.lastId }];
   let candidateCount = created.lastId;
@@ -117,7 +123,7 @@ export function randomId({ pages, keys, created }: Keyspace, random: () => numbe
     while (offset >= ranges[at].count) offset -= ranges[at++].count;
     const { from, count } = ranges[at];
     const id = from + offset;
-    const [nextUsedId = from - 1] = pages.ids({ before: id + 1, from, count: 1 });
+    const [nextUsedId = from - 1] = pages.ids({ before: id + 1, from, count: 1 }, gaps);
     if (nextUsedId === id) return { id, examinedKeys: draw };
     ranges[at].count = nextUsedId + 1 - from;
     ranges.push({ from: id + 1, count: count - offset - 1 });
@@ -125,9 +131,9 @@ export function randomId({ pages, keys, created }: Keyspace, random: () => numbe
     lastMissedId = id;
   }
   const examinedKeys = 1 + randomBelow(Math.min(keys, NEIGHBORS));
-  let ids = pages.ids({ before: lastMissedId, from: 1, count: examinedKeys });
+  let ids = pages.ids({ before: lastMissedId, from: 1, count: examinedKeys }, gaps);
   if (ids.length < examinedKeys) {
-    ids = pages.ids({ before: Infinity, from: 1, count: examinedKeys - ids.length });
+    ids = pages.ids({ before: Infinity, from: 1, count: examinedKeys - ids.length }, gaps);
   }
   return { id: ids[ids.length - 1], examinedKeys };
 }

@@ -1,4 +1,5 @@
 import { afterAll, expect, spyOn, test } from "bun:test";
+import { StateTables } from "../../../src/storage/flush/tables.ts";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -147,6 +148,20 @@ test.each([
   const expiring = ttlsMs.filter((ttlMs) => ttlMs !== null && ttlMs !== NO_EXPIRY);
   const average = expiring.reduce((sum, ttlMs) => sum + ttlMs) / expiring.length;
   expect(ops.usage.averageTtlMs(0, 0)).toBeWithin(0.8 * average, 1.2 * average);
+  void ops.close();
+});
+
+test("the average TTL does not read through the rows of keys that were just deleted", () => {
+  const { ops, applied } = open(newPath(), 0);
+  for (let i = 0; i < 10_000; i++) ops.set(0, `key${i}`, "x", 100_000);
+  applied();
+  ops.flushAll();
+  for (let i = 0; i < 9000; i++) ops.del(0, `key${i}`);
+  applied();
+  const reads = spyOn(StateTables.prototype, "ids");
+  expect(ops.usage.averageTtlMs(0, 0)).toBe(100_000);
+  expect(reads.mock.results.flatMap(({ value }) => value).length).toBeLessThan(100);
+  reads.mockRestore();
   void ops.close();
 });
 
