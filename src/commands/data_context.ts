@@ -313,9 +313,11 @@ export class DataContext {
 
   /**
    * The random number generator. Reads have their own, because other nodes do not run them and the
-   * entry's generator must advance equally on all nodes.
+   * entry's generator must advance equally on all nodes. A draw ends a trial, because an effect that
+   * depends on it would need a second lucky draw in the log.
    */
   get prng(): Prng {
+    if (this.trial !== undefined) this.trial.hasEffect = true;
     return this.isLocal ? this.#readPrng : this.entryPrng;
   }
 

@@ -92,6 +92,15 @@ test.each(["leader", "follower", "proxy"] as const)(
   },
 );
 
+test.each([
+  "math.random() > 2",
+  "redis.call('SRANDMEMBER', 'choices') == 'c'",
+])("a script that decides by chance has one draw, in the log: %s", async (condition) => {
+  await leader.command("SADD", "choices", "a", "b");
+  const script = `if ${condition} then return redis.call('INCR', 'hits') end return 0`;
+  expect(await entriesOf(() => leader.command("EVAL", script, "0"), 0)).toBeGreaterThanOrEqual(20);
+});
+
 test("a script that is tried as a read leaves no trace of that attempt", async () => {
   const [client, subscriber, monitor] = await Promise.all(
     [0, 1, 2].map(() => RespClient.open(leader.port)),
