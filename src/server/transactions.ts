@@ -535,7 +535,7 @@ function isCheckable({ command }: QueuedCommand): boolean {
 
 /**
  * The checks by which an EXEC is answered as a read if none of its writes changes anything. All its
- * commands then see the same data, so the writes are checked first, and only then does the EXEC run.
+ * commands then see the same data, so the writes are checked first, and only then does it run.
  */
 function noopChecks(
   run: TransactionRun,

@@ -110,6 +110,10 @@ onLinks("a planned stop of any other voter waits for a lagging one, and says so"
     await cluster.converged();
     const nodes = await cluster.leaderFirst();
     const [leader, , lagging] = nodes;
+    // A node does not wait for a voter to which it has no connection yet.
+    const isConnected = async () =>
+      (await nodes[role].info("clients"))?.cluster_connections === "2";
+    await until(isConnected, "the connections of the restarted node");
     const link = [leader, lagging].map((node) => hosts[cluster.nodes.indexOf(node)]);
     network!.shape(link[0], link[1], { bytesPerSecond: 100_000 });
     await (await leader.client()).pipeline(Array(40).fill(["SET", "page", page()]));

@@ -156,8 +156,9 @@ testInGroup("in 256 MB, each command runs or is refused, and the node starts aga
     for (const argv of sample(REFUSED.filter(isSampled), 2)) {
       expect([shown(argv), (await answer(argv)).slice(0, OOM.length)]).toEqual([shown(argv), OOM]);
     }
+    await run(client, "SETBIT", "zeros", "7000000", "1");
     await run(client, "MULTI");
-    for (let i = 0; i < 100; i++) await run(client, "SETBIT", `new${i}`, "7000000", "1");
+    for (let i = 0; i < 100; i++) await run(client, "BITOP", "NOT", `new${i}`, "zeros");
     expect(await run(client, "EXEC")).toStartWith(OOM);
     await run(client, "MULTI");
     const queued = new Set<string>();
@@ -171,10 +172,10 @@ testInGroup("in 256 MB, each command runs or is refused, and the node starts aga
 
     // Commands that fit one by one take several entries, which wait for the flush.
     const replies = await Promise.all(
-      Array.from({ length: 300 }, (_, i) => run(client, "SETBIT", `bits${i}`, "7000000", "1")),
+      Array.from({ length: 300 }, (_, i) => run(client, "BITOP", "NOT", `bits${i}`, "zeros")),
     );
-    expect(replies.filter((reply) => !/^(0|BUSY .*)$/.test(reply))).toEqual([]);
-    const written = replies.filter((reply) => reply === "0").length;
+    expect(replies.filter((reply) => !/^(875001|BUSY .*)$/.test(reply))).toEqual([]);
+    const written = replies.filter((reply) => reply === "875001").length;
     const keys = replies.map((_, i) => `bits${i}`);
     await server.kill9();
     server = await start(server.data);

@@ -55,7 +55,8 @@ test("a node that catches up answers between slow entries", async () => {
   const [follower] = await cluster.followers();
   const leader = await cluster.leader();
   follower.signal("SIGSTOP");
-  for (let i = 0; i < COUNT; i++) await leader.command("EVAL", "for i = 1, 1.5e7 do end", "0");
+  const script = "for i = 1, 1.5e7 do end return redis.call('INCR', 'runs')";
+  for (let i = 0; i < COUNT; i++) await leader.command("EVAL", script, "0");
   follower.signal("SIGCONT");
   const applied = async () => (await follower.info())?.raft_applied;
   const other = await RespClient.open(follower.port);
