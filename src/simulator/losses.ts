@@ -1,6 +1,7 @@
 // The faults that end a seed, and go beyond what Raft tolerates: rollBackMajority, crashMajority and
 // rollBackLog. After a fault that may have lost writes, recoverFromLoss checks the cluster.
 import { memberIds } from "../raft/membership.ts";
+import { isMajority } from "../raft/quorum.ts";
 import { STREAM, STREAM_NAME } from "../server/features/replication/stream_command.ts";
 import type { AcceptanceOptions } from "./acceptance.ts";
 import { SimClient } from "./clients/client.ts";
@@ -80,6 +81,8 @@ export async function rollBackMajority(options: LossOptions): Promise<boolean> {
   await within(LIMIT_MS, () => isConverged(options));
   await options.pass(SETTLE_MS);
   if (world.oracle.hasLost || !isConverged(options)) return false;
+  // A promotion since the copies may have made these nodes a minority.
+  if (!isMajority(world.oracle.configuration!, majority.map(({ id }) => id))) return false;
 
   // The majority loses those writes. The oracle must not report that as a violation.
   world.oracle.hasLost = true;

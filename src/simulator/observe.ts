@@ -98,7 +98,8 @@ export function watchNode(
     // The node's present work may have taken long already, on a slow disk.
     onTimestamp: (logTimeMs) => {
       noteGuessedTime();
-      world.time.checkTimestamp(group.leadership.term, logTimeMs, node.process!.sendMs);
+      const isHeld = logTimeMs === group.ops.applied.logTimeMs;
+      world.time.checkTimestamp(group.leadership.term, logTimeMs, node.process!.sendMs, isHeld);
     },
     timestamps: world.time.timestamps,
     newestVersionOf: (other) => world.newestVersions.get(other) ?? 0,

@@ -68,14 +68,17 @@ export class TimeInvariants {
     this.#guessTerm = guessTerm;
   }
 
-  /** The leader of `term` timestamps an entry, at the true time `atMs`. */
-  checkTimestamp(term: number, logTimeMs: number, atMs: number): void {
+  /**
+   * The leader of `term` timestamps an entry, at the true time `atMs`. `isHeld`: its clock may be
+   * behind the timestamp, which is that of its last applied entry.
+   */
+  checkTimestamp(term: number, logTimeMs: number, atMs: number, isHeld: boolean = false): void {
     if (term < this.#termMin) return;
     this.#start ??= { logTimeMs, atMs };
     const start = this.#start;
     const behindMs = atMs - start.atMs - (logTimeMs - start.logTimeMs);
     const firstSample = this.#firstSamples.get(term);
-    if (firstSample === undefined) this.#firstSamples.set(term, { atMs, behindMs });
+    if (firstSample === undefined && !isHeld) this.#firstSamples.set(term, { atMs, behindMs });
     const sinceMs = firstSample?.atMs ?? start.atMs;
     // A term may inherit the lag of any other term. Its first entry may add to that lag, because
     // the new leader has learned log time from an entry that was delayed.
