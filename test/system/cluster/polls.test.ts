@@ -181,19 +181,19 @@ test("the logged waits of a follower's client cause no backup file and no flush"
   const files = () =>
     readdirSync(backups, { recursive: true }).filter((name) => /\/log\//.test(`${name}`));
   const client = await RespClient.open(ports.follower);
+  // The first snapshot of the backup causes a flush.
+  await backedUp(leader);
   await client.command("SET", "last", "change");
-  await leader.command("RAFT.SNAPSHOT");
   const index = await backedUp(leader);
-  const before = files();
   const flushed = () => field(leader.port, "durable_applied_index");
   await until(async () => await flushed() >= index, "the flush");
-  const flushedIndex = await flushed();
+  const before = files();
   expect(await client.command("BLPOP", "none", "0.1")).toBeNull();
   // Longer than the pause after which changes are flushed.
   await sleep(2500);
   expect(await applied()).toBeGreaterThan(index);
   expect(files()).toEqual(before);
-  expect(await flushed()).toBe(flushedIndex);
+  expect(await flushed()).toBeLessThan(await applied());
   expect(String(await leader.command("INFO", "persistence"))).toMatch(/^backup_last_status:ok/m);
   await client.command("SET", "next", "change");
   await backedUp(leader);

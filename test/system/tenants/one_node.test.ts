@@ -147,7 +147,7 @@ test("each limit refuses with its name", async () => {
   await expectReplies(client, [
     ["ft.create a schema f text", "OK"],
     ["ft.create b schema f text", /tenant 'small' has max-indexes 1/],
-    ["setrange k 20000 x", 20001],
+    [`append k ${"x".repeat(20_000)}`, 20_000],
     ["set more x", /^OOM .*tenant 'small' has maxmemory 10240/],
     ["del k", 1],
     ["set more x", "OK"],
