@@ -207,6 +207,9 @@ test("a blocked client of the disk level is served only by what the disks have",
     const isBlocked = async () =>
       /^blocked_clients:1/m.test(`${await memory.command("INFO", "clients")}`);
     await until(isBlocked, "a blocked client");
+    // A write of its key sends the wait to the log. The push then has an entry of its own.
+    await memory.command("SET", "other", "x");
+    await memory.command("DEL", "jobs", "other");
     const pushed = memory.command("RPUSH", "jobs", "a");
     expect(await popped).toEqual(["jobs", "a"]);
     const { raft_durable_commit, raft_applied } = (await leader.info())!;
