@@ -173,24 +173,29 @@ test("blocked commands wait on through a planned restart", async () => {
   expect((await replies).join()).toBe("q,job,s,1-1,a,b");
 });
 
-test("the blocked command of an earlier attempt takes no element", async () => {
-  // A new connection to the same address would end the earlier attempt.
-  const ways = [await Network.to(node.port), await Network.to(node.port)];
-  ways[1].isDown = true;
-  const own = await startProxy(ways.map(({ port }) => port));
-  const reply = run(await RespClient.open(own.port), "BLPOP q 0");
-  await untilField(node.port, "blocked_clients", 1);
-  const blocked = async () =>
-    /^id=(\d+).*cmd=blpop(?![^]*cmd=blpop)/m.exec(`${await run(direct, "CLIENT LIST")}`)?.[1];
-  const first = await blocked();
-  [ways[0].isDown, ways[1].isDown] = [true, false];
-  ways[0].breakSilently();
-  await until(async () => (await blocked() ?? first) !== first, "the next attempt");
-  await run(direct, "RPUSH q 1 2");
-  expect(await reply).toEqual([["q", "1"]]);
-  await own.stop();
-  ways[0].break();
-});
+test.each(["logged", "unlogged"])(
+  "the %s wait of an earlier attempt takes no element",
+  async (kind) => {
+    // A new connection to the same address would end the earlier attempt.
+    const ways = [await Network.to(node.port), await Network.to(node.port)];
+    ways[1].isDown = true;
+    const own = await startProxy(ways.map(({ port }) => port));
+    const reply = run(await RespClient.open(own.port), "BLPOP q 0");
+    await untilField(node.port, "blocked_clients", 1);
+    // A write of its key sends the wait to the log.
+    if (kind === "logged") await direct.pipeline([["SET", "other", "x"], ["DEL", "q", "other"]]);
+    const blocked = async () =>
+      /^id=(\d+).*cmd=blpop(?![^]*cmd=blpop)/m.exec(`${await run(direct, "CLIENT LIST")}`)?.[1];
+    const first = await blocked();
+    [ways[0].isDown, ways[1].isDown] = [true, false];
+    ways[0].breakSilently();
+    await until(async () => (await blocked() ?? first) !== first, "the next attempt");
+    await run(direct, "RPUSH q 1 2");
+    expect(await reply).toEqual([["q", "1"]]);
+    await own.stop();
+    ways[0].break();
+  },
+);
 
 test("XREAD of $ misses no entry during a move", async () => {
   const reply = run(client, "XREAD BLOCK 0 STREAMS s $");
