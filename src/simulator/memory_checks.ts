@@ -48,7 +48,8 @@ export class MemoryInvariants {
     });
     before(raft, "tick", (nowMs) => {
       this.#leaderSeenMs ??= nowMs;
-      this.#nowMs = nowMs;
+      // Raft's time never goes back. A simulated clock does if a fault ends during slow work.
+      this.#nowMs = Math.max(this.#nowMs, nowMs);
     });
     before(raft, "persisted", (token) => {
       this.#writes = this.#writes.filter((each) => each.token.sequence > token.sequence);
