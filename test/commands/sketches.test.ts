@@ -185,6 +185,15 @@ test.each(
   expect(ask(restore)).toBe("ERR Bad data format");
 });
 
+test("CF.INSERT stops when the filter can no longer grow", () => {
+  const { ask, ops } = open();
+  ask("CF.RESERVE k 2 BUCKETSIZE 1 MAXITERATIONS 1");
+  ops.work.unitsLeft = 1e9;
+  const results = ask(["CF.INSERT", "k", "ITEMS", ...Array(20_000).fill("a")]) as number[];
+  expect(results.lastIndexOf(1) + 1).toBe(results.indexOf(-1));
+  expect(1e9 - ops.work.unitsLeft).toBeLessThan(30_000_000);
+});
+
 test("CF.COMPACT visits only the parts of a filter that have entries", () => {
   const { ask, ops } = open();
   ask("CF.RESERVE k 4096 BUCKETSIZE 1 EXPANSION 32768 MAXITERATIONS 1");

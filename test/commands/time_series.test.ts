@@ -231,6 +231,22 @@ test.each([
   expect(ask("TS.RANGE d - +")).toEqual(back.endsWith("d") ? [] : [[0, "101"]]);
 });
 
+test("an average is finite even if the sum is not, from its version on", () => {
+  for (const version of [SINCE.largeAverages - 1, SINCE.largeAverages]) {
+    const { ask, runner } = open();
+    runner.context.version = version;
+    ask("TS.CREATE s");
+    ask("TS.CREATE means");
+    ask("TS.CREATERULE s means AGGREGATION avg 10");
+    for (const [time, value] of [[1, 1.5e308], [2, 1.5e308], [3, 1.5e308], [4, -5e307], [10, 1]]) {
+      ask(`TS.ADD s ${time} ${value}`);
+    }
+    const expected = [[0, version < SINCE.largeAverages ? "Infinity" : "1E308"]];
+    expect(ask("TS.RANGE s 0 9 AGGREGATION avg 10")).toEqual(expected);
+    expect(ask("TS.RANGE means - +")).toEqual(expected);
+  }
+});
+
 test("time series do not exist before their version", () => {
   const { ask, runner } = open();
   runner.context.version = SINCE.timeSeries - 1;

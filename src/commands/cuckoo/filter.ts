@@ -136,6 +136,11 @@ export class CuckooFilter {
     return count;
   }
 
+  /** Whether the filter has the most sub-filters that Balsa supports. */
+  get isAtLimit(): boolean {
+    return this.shape.filters === FILTERS_MAX;
+  }
+
   /** Returns false if the filter is full. */
   add(item: Bytes): boolean {
     const { shape } = this;

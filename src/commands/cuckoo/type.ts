@@ -132,9 +132,14 @@ function addItems(
       create(context, argv[1], { ...DEFAULTS, capacity: capacity ?? refuse(NOT_FOUND) }),
   );
   if (filter.shape.filters >= EXPANSIONS_MAX) refuse("Maximum expansions reached");
+  let hasStopped = false;
   const results = items.map((item) => {
+    if (hasStopped) return -1;
     if (isUnique && filter.count(item) > 0) return 0;
-    return filter.add(item) ? 1 : -1;
+    if (filter.add(item)) return 1;
+    // Each further attempt would read all sub-filters, which can block the node for minutes.
+    hasStopped = filter.isAtLimit && context.version >= SINCE.fullCuckooFilters;
+    return -1;
   });
   if (results.includes(1)) {
     filter.save();

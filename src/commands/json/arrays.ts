@@ -24,6 +24,7 @@ import {
 } from "./documents.ts";
 import { lastStep } from "./paths/path.ts";
 import { locationOf } from "./paths/select.ts";
+import { parseMarkedPath, REPLIES_BY_MATCH } from "./reply_order.ts";
 
 export const NO_ARRAY = err("Path does not exist or not an array");
 const OUT_OF_BOUNDS = err("index out of bounds");
@@ -86,7 +87,7 @@ function splice(
 /** JSON.ARRAPPEND key path value [value ...] */
 function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 4) return wrongArity("json.arrappend");
-  const path = parsePathArg(context, argv[2]);
+  const path = parseMarkedPath(context, argv[2]);
   const values = argv.slice(3).map((text) => parseValueArg(context, text));
   const change = insertion("json.arrappend", values, (length) => length);
   return changeMatches(context, argv[1], path, change);
@@ -95,7 +96,7 @@ function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
 /** JSON.ARRINSERT key path index value [value ...] */
 function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 5) return wrongArity("json.arrinsert");
-  const path = parsePathArg(context, argv[2]);
+  const path = parseMarkedPath(context, argv[2]);
   const index = parseIntegerArg(argv[3]);
   const values = argv.slice(4).map((text) => parseValueArg(context, text));
   const change = insertion("json.arrinsert", values, (length) => fromStart(index, length));
@@ -105,7 +106,7 @@ function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
 /** JSON.ARRPOP key [path [index]] */
 function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
   const index = parseOffset(argv[3] ?? "") ?? -1;
-  return changeMatches(context, argv[1], parsePathArg(context, argv[2]), {
+  return changeMatches(context, argv[1], parseMarkedPath(context, argv[2]), {
     ...ARRAY_CHANGE,
     event: "json.arrpop",
     isChange: (value) => (value as JsonValue[]).length > 0,
@@ -124,7 +125,7 @@ function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
  * The no-op check of JSON.ARRPOP, for one empty array. A path that needs a search goes to the log.
  */
 function arrpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  const path = parsePathArg(context, argv[2]);
+  const path = parseMarkedPath(context, argv[2]);
   if (path.segments.length > 0 && lastStep(path) === undefined) return undefined;
   const root = readDocument(context, argv[1])?.root;
   const [match] = root === undefined ? [] : selectIn(context, root, path);
@@ -134,7 +135,7 @@ function arrpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undef
 
 /** JSON.ARRTRIM key path start stop. The element at `stop` stays. */
 function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = parsePathArg(context, argv[2]);
+  const path = parseMarkedPath(context, argv[2]);
   const start = parseIntegerArg(argv[3]);
   const stop = parseIntegerArg(argv[4]);
   return changeMatches(context, argv[1], path, {
@@ -179,9 +180,9 @@ function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands on arrays. */
 export const jsonArrayCommands: readonly Command[] = [
-  jsonWrite("json.arrappend", -3, arrappend, { denyOom: true }),
-  jsonWrite("json.arrinsert", -4, arrinsert, { denyOom: true }),
-  jsonWrite("json.arrpop", -2, arrpop, { noopReply: catchErrors(arrpopNoop) }),
-  jsonWrite("json.arrtrim", 5, arrtrim),
+  jsonWrite("json.arrappend", -3, arrappend, { ...REPLIES_BY_MATCH, denyOom: true }),
+  jsonWrite("json.arrinsert", -4, arrinsert, { ...REPLIES_BY_MATCH, denyOom: true }),
+  jsonWrite("json.arrpop", -2, arrpop, { ...REPLIES_BY_MATCH, noopReply: catchErrors(arrpopNoop) }),
+  jsonWrite("json.arrtrim", 5, arrtrim, REPLIES_BY_MATCH),
   jsonRead("json.arrindex", -4, arrindex),
 ];

@@ -134,9 +134,9 @@ export function parsePathArg({ ops, version }: DataContext, text: Bytes = "."): 
   return parsePath(text, version);
 }
 
-/** The matches of a path, for reading. Over HTTP the deepest ones come first. */
+/** The matches of a path. Over HTTP the deepest ones come first. */
 export function selectIn(context: DataContext, root: JsonValue, path: JsonPath): Match[] {
-  const deepestFirst = context.isLocal && context.deepestFirst;
+  const deepestFirst = path.deepestFirst ?? (context.isLocal && context.deepestFirst);
   return select(root, path, { deepestFirst, work: context.ops.work, version: context.version });
 }
 

@@ -19,7 +19,6 @@ import {
   editDocument,
   jsonWrite,
   notifyChange,
-  parsePathArg,
   parseValueArg,
   selectIn,
   setAt,
@@ -27,6 +26,7 @@ import {
 } from "./documents.ts";
 import { changeEach } from "./paths/locations.ts";
 import type { Match } from "./paths/select.ts";
+import { parseMarkedPath, REPLIES_BY_MATCH } from "./reply_order.ts";
 
 const NO_NUMBER = err("Path does not exist or does not contains a number");
 const NO_STRING = err("Path does not exist or not a string");
@@ -112,7 +112,7 @@ function isSigned(value: number | bigint): boolean {
 /** JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY key path number */
 function arithmeticCommand(name: string, operation: Operation): DataCommand {
   return jsonWrite(name, 4, (context, argv) => {
-    const path = parsePathArg(context, argv[2]);
+    const path = parseMarkedPath(context, argv[2]);
     const operand = parseValueArg(context, argv[3]);
     if (numberOf(operand) === undefined) return BAD_NUMBER;
     const json = editDocument(context, argv[1]);
@@ -128,7 +128,7 @@ function arithmeticCommand(name: string, operation: Operation): DataCommand {
     changeEach(numbers, (_, location, at) => setAt(json, location, values[at]));
     if (numbers.length > 0) notifyChange(context, name, argv[1]);
     return numbersReply(results, path.isLegacy);
-  });
+  }, REPLIES_BY_MATCH);
 }
 
 /** In RESP2 the numbers are JSON text, for a legacy path only the last one. */
@@ -146,7 +146,7 @@ function numberReply(value: JsonValue): Reply {
 
 /** JSON.STRAPPEND key [path] value */
 function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = parsePathArg(context, argv.length > 3 ? argv[2] : undefined);
+  const path = parseMarkedPath(context, argv.length > 3 ? argv[2] : undefined);
   const text = parseValueArg(context, argv[argv.length > 3 ? 3 : 2]);
   if (typeof text !== "string") return wrongType("string", text);
   return changeMatches(context, argv[1], path, {
@@ -165,7 +165,7 @@ function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** JSON.TOGGLE key path */
 function toggle(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = parsePathArg(context, argv[2]);
+  const path = parseMarkedPath(context, argv[2]);
   return changeMatches(context, argv[1], path, {
     event: "json.toggle",
     noMatchError: NO_BOOLEAN,
@@ -183,6 +183,6 @@ export const jsonScalarCommands: readonly Command[] = [
   arithmeticCommand("json.numincrby", ADD),
   arithmeticCommand("json.nummultby", MULTIPLY),
   arithmeticCommand("json.numpowby", POWER),
-  jsonWrite("json.strappend", -3, strappend, { denyOom: true }),
-  jsonWrite("json.toggle", 3, toggle),
+  jsonWrite("json.strappend", -3, strappend, { ...REPLIES_BY_MATCH, denyOom: true }),
+  jsonWrite("json.toggle", 3, toggle, REPLIES_BY_MATCH),
 ];

@@ -107,10 +107,12 @@ export class Excerpts {
       const fragments = this.#bestFragments(words);
       // A text without a match is cut to the length of all fragments.
       const keptWords = this.#fragmentCount * this.#fragmentWords;
-      if (fragments.length === 0) return text.slice(0, words[keptWords]?.start).replace(/ $/, "");
+      if (fragments.length === 0) {
+        return onOneLine(text.slice(0, words[keptWords]?.start)).replace(/ $/, "");
+      }
       hold(fragments.length * this.#separator.length);
       return fragments.map(({ first, end }) =>
-        render(first, end, words[first].start, words[end - 1].end) + this.#separator
+        onOneLine(render(first, end, words[first].start, words[end - 1].end)) + this.#separator
       ).join("");
     };
   }
@@ -138,6 +140,11 @@ export class Excerpts {
     }
     return best;
   }
+}
+
+/** Replaces each run of white space by one space. */
+function onOneLine(text: Bytes): Bytes {
+  return text.replace(/[\t-\r ]+/g, " ");
 }
 
 function appliesTo(optionFields: readonly Bytes[] | undefined, property: Bytes): boolean {

@@ -9,20 +9,23 @@ import type { LocalContext } from "../local_context.ts";
 import { namedValues } from "../type_commands.ts";
 import { Aggregation, type Match, type Matches } from "./aggregate/aggregation.ts";
 import { Pipeline } from "./aggregate/pipeline.ts";
-import { limitStep } from "./aggregate/steps.ts";
 import { type Row, rowReply } from "./aggregate/values.ts";
 import { Arguments, quoteArgument, unsupported } from "./arguments.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { readIndex } from "./lookup.ts";
+import { KEY_PROPERTY } from "./properties.ts";
 import { scorerOf, search } from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
-import { checkNearestCount, parseQuery, probeOf } from "./query/parse_query.ts";
+import { checkNearestCount, parseQuery, vectorTermOf } from "./query/parse_query.ts";
 import { ALL, joinQueries, type Query, type VectorTerm } from "./query/query.ts";
 import { type ScorerName, SCORERS } from "./query/score.ts";
 import { mapInSlices, sortInSlices } from "./sliced.ts";
 import { COST, type Task, type TaskContext } from "./task.ts";
 
 const ROWS_DEFAULT = 10;
+const SCORE_DEFAULT = "__score";
+/** Tags only filter the text search, as in RediSearch. */
+const UNSCORED = ["tag"] as const;
 /** The approximate memory of a ranked match. */
 const MATCH_BYTES = 300;
 // The positions of the two searches in `weights`, `scoreNames` and `rankings`.
@@ -53,9 +56,11 @@ class HybridClauses {
   readonly weights = [0.3, 0.7];
   /** The names for the scores of the text and the vector search. */
   readonly scoreNames: (Bytes | undefined)[] = [undefined, undefined];
-  combinedName = "__score";
+  combinedName = SCORE_DEFAULT;
 
   constructor(args: Arguments) {
+    // The number of searches is optional.
+    args.accept("2");
     if (!args.accept("SEARCH")) fail("FT.HYBRID needs SEARCH after the index");
     this.text = args.text("SEARCH");
     while (!args.accept("VSIM")) {
@@ -74,6 +79,11 @@ class HybridClauses {
       else break;
     }
     if (args.accept("COMBINE")) this.#parseCombine(args);
+  }
+
+  /** The names of the combined score, and of the scores of the searches. */
+  get computedNames(): Bytes[] {
+    return [this.combinedName, ...this.scoreNames.filter((name) => name !== undefined)];
   }
 
   /** Parses the options of KNN, which requires K, or of RANGE, which requires RADIUS. */
@@ -124,20 +134,27 @@ class HybridClauses {
 export function ftHybrid(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const args = new Arguments(argv, 2);
   const clauses = new HybridClauses(args);
-  const pipeline = new Pipeline(args, { dialect: 2, sortedRows: Infinity, takesNoSort: true });
+  const pipeline = new Pipeline(args, { isHybrid: true });
   if (pipeline.cursor !== undefined) throw unsupported("WITHCURSOR in FT.HYBRID");
-  if (!pipeline.hasLimit) pipeline.steps.push(limitStep(0, ROWS_DEFAULT));
-  if (!pipeline.hasLoad) {
-    for (const name of ["__key", clauses.combinedName]) pipeline.loadedProperties.set(name, name);
+  pipeline.arrangement().count ??= ROWS_DEFAULT;
+  pipeline.countsAll = true;
+  if (pipeline.loadCount === 0) {
+    const names = [KEY_PROPERTY, ...clauses.computedNames];
+    pipeline.addLoad((builder) => builder.load(names.map((name) => [name, name])));
   }
   const startMs = local.node.monotonicMs();
   return readIndex(local, argv[1], function* (context, index) {
     const matches = new FusedMatches(context, index, clauses, pipeline);
     const aggregation = new Aggregation(context, index, matches, pipeline);
     const rows = yield* aggregation.read(context, Infinity);
-    const results = yield* mapInSlices(rows, rowReply, context);
+    const { names } = aggregation;
+    const results = yield* mapInSlices(rows, (row) => {
+      // The combined score is shown only if the request names it.
+      if (!names.has(SCORE_DEFAULT)) row.delete(SCORE_DEFAULT);
+      return rowReply(row, names);
+    }, context);
     const values = {
-      total_results: aggregation.total ?? matches.total,
+      total_results: aggregation.total,
       results,
       warnings: [],
       execution_time: new DoubleReply(String(local.node.monotonicMs() - startMs)),
@@ -149,11 +166,9 @@ export function ftHybrid(local: LocalContext, argv: readonly Bytes[]): Reply | P
 /** The best matches of both searches, in the order of their combined score. */
 class FusedMatches implements Matches {
   readonly computedProperties: readonly Bytes[];
-  total = 0;
+  readonly firstProperties: readonly Bytes[] = [];
   readonly #index: SearchIndex;
   readonly #clauses: HybridClauses;
-  /** Whether rows get the combined score: only if the request names or loads it. */
-  readonly #showsScore: boolean;
   readonly #textQuery: Query;
   readonly #filter: Query;
   readonly #vectorTerm: VectorTerm;
@@ -180,11 +195,8 @@ class FusedMatches implements Matches {
     this.#clauses = clauses;
     this.#textQuery = parse(clauses.text);
     this.#filter = clauses.filter === undefined ? ALL : parse(clauses.filter);
-    this.#vectorTerm = { field, probe: probeOf(field, blob), as: undefined };
-    this.#showsScore = clauses.combinedName !== "__score" ||
-      [...pipeline.loadedProperties.values()].includes("__score");
-    const scoreNames = clauses.scoreNames.filter((each) => each !== undefined);
-    this.computedProperties = [...scoreNames, clauses.combinedName];
+    this.#vectorTerm = vectorTermOf(field, blob);
+    this.computedProperties = clauses.computedNames;
   }
 
   *find(context: TaskContext): Task<Iterable<Match>> {
@@ -196,12 +208,11 @@ class FusedMatches implements Matches {
         const match = matchesById.getOrInsertComputed(id, () => ({ id, score: 0, row: new Map() }));
         match.score += isLinear ? weights[at] * score : 1 / (constant + rank + 1);
         if (scoreNames[at] !== undefined) match.row.set(scoreNames[at], score);
-        if (this.#showsScore) match.row.set(combinedName, match.score);
+        match.row.set(combinedName, match.score);
         context.hold(MATCH_BYTES);
         if (context.shouldYield(COST.small)) yield;
       }
     }
-    this.total = matchesById.size;
     const all = [...matchesById.values()];
     const best = yield* sortInSlices(all, (a, b) => b.score - a.score || a.id - b.id, context);
     return best.map(({ id, row }) => ({ id, rowOf: () => row }));
@@ -209,7 +220,8 @@ class FusedMatches implements Matches {
 
   *#rankByText(context: TaskContext): Task<readonly Ranked[]> {
     const selection = { query: this.#textQuery };
-    const scorer = yield* scorerOf(context, this.#index, selection, this.#clauses.scorer);
+    const scoring = { name: this.#clauses.scorer, unscored: UNSCORED };
+    const scorer = yield* scorerOf(context, this.#index, selection, scoring);
     const load = ({ id }: Candidate, score: number): Ranked => [id, score];
     const request = { ...selection, offset: 0, count: this.#clauses.window, scorer, load };
     return (yield* search(context, this.#index, request)).rows;
@@ -221,13 +233,13 @@ class FusedMatches implements Matches {
     const count = radius === undefined ? Math.min(this.#clauses.count, window) : window;
     const query = radius === undefined
       ? this.#filter
-      : joinQueries("and", [{ kind: "near", radius, ...term }, this.#filter]);
+      : joinQueries("and", [{ kind: "near", ...term, radius }, this.#filter]);
     const load = (candidate: Candidate): Ranked => {
       const distance = candidate.distance(term);
       // Turn the distance into a score, which is 1 at distance 0 and falls from there.
       return [candidate.id, term.field.metric === "L2" ? 1 / (1 + distance) : 1 - distance / 2];
     };
-    const request = { query, nearest: { ...term, count }, offset: 0, count, load };
+    const request = { query, nearest: { ...term, count }, offset: 0, count, scorer: null, load };
     return (yield* search(context, this.#index, request)).rows;
   }
 }

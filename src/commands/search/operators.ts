@@ -11,7 +11,13 @@ export interface Grammar<Term, Operation> {
   readonly isLastRightToLeft: boolean;
   combine(operation: Operation, left: Term, right: Term): Term;
   /** Parses an operand that is not in parentheses. `parts` parses its subexpressions. */
-  operand(parts: { operand(): Term; expression(): Term }): Term;
+  operand(parts: Subexpressions<Term>): Term;
+}
+
+export interface Subexpressions<Term> {
+  operand(): Term;
+  /** Parses an expression with the operators from this index of `levels` on; by default all. */
+  expression(level?: number): Term;
 }
 
 /**

@@ -14,6 +14,8 @@ export class CommonOptions {
   dialect = 1;
   scorer: ScorerName = "BM25STD";
   timeoutMs: number | undefined;
+  /** WITHCOUNT: whether the total must count the results beyond LIMIT. FT.SEARCH always does. */
+  countsAll = false;
   readonly #params = new Map<Bytes, Bytes>();
   #isVerbatim = false;
   #keepsStopWords = false;
@@ -34,7 +36,10 @@ export class CommonOptions {
     else if (args.accept("TIMEOUT")) this.timeoutMs = args.integer("TIMEOUT") || undefined;
     else if (args.accept("PARAMS")) this.#addParams(args.list("PARAMS"));
     else if (args.accept("SCORER")) this.scorer = args.oneOf("SCORER", SCORERS);
-    else return args.accept("WITHCOUNT") || args.accept("WITHOUTCOUNT");
+    else if (args.accept("FORMAT")) args.oneOf("FORMAT", ["STRING"]);
+    else if (args.accept("WITHCOUNT")) this.countsAll = true;
+    else if (args.accept("WITHOUTCOUNT")) this.countsAll = false;
+    else return false;
     return true;
   }
 

@@ -3,14 +3,14 @@ import { REPLY_STRING_BYTES } from "../../constants.ts";
 import { DoubleReply, MapReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
 import { fail } from "../command_error.ts";
 import type { LocalContext } from "../local_context.ts";
-import { numberText } from "./aggregate/values.ts";
+import { isNumber, JsonMatches, numberText, type Scalar, toText } from "./aggregate/values.ts";
 import { Arguments, quoteArgument, unsupported } from "./arguments.ts";
 import { type ExcerptFormatter, Excerpts } from "./excerpts.ts";
 import { postingsWithPrefix, termList } from "./index/layout.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { readIndex, untilIndexed } from "./lookup.ts";
 import { CommonOptions } from "./options.ts";
-import { distancesOf, distanceText, propertyText, sortKeyOf, valuesOf } from "./properties.ts";
+import { type Distance, distanceOf, distancesOf, KeyProperties, sortKeyOf } from "./properties.ts";
 import { geoQuery, rangeQuery } from "./query/conditions.ts";
 import {
   countMatches,
@@ -21,14 +21,9 @@ import {
 } from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
 import { parseQuery } from "./query/parse_query.ts";
-import {
-  ifIndexed,
-  joinQueries,
-  type Query,
-  type Selection,
-  type VectorTerm,
-} from "./query/query.ts";
+import { ifIndexed, joinQueries, type Query, type Selection } from "./query/query.ts";
 import { termsIn } from "./query/scan.ts";
+import { hasScoredWords, isRanking } from "./query/score.ts";
 import { ATTRIBUTES, type ResultParts, resultsReply } from "./results.ts";
 import { COST, Outdated, type Task, type TaskContext } from "./task.ts";
 
@@ -72,6 +67,7 @@ class SearchOptions extends CommonOptions {
       this.offset = args.integer("LIMIT");
       this.count = args.integer("LIMIT");
     } else if (args.accept("SORTBY")) {
+      if (this.sortBy !== undefined) fail("Multiple SORTBY steps are not allowed");
       this.sortBy = { name: args.property("SORTBY"), isDescending: args.direction() < 0 };
     } else if (args.accept("RETURN")) {
       this.returnedProperties = [];
@@ -110,7 +106,12 @@ export function ftSearch(local: LocalContext, argv: readonly Bytes[]): Reply | P
     const sortField = options.sortBy && index.findField(options.sortBy.name);
     if (sortField !== undefined) yield* untilIndexed(index, [sortField]);
     const request = requestOf(context, index, selection, options);
-    const scorer = yield* scorerOf(context, index, selection, options.scorer);
+    const { query, nearest } = selection;
+    const isRanked = options.sortBy === undefined &&
+      (nearest === undefined ? isRanking(index, query, options.scorer) : hasScoredWords(query));
+    const scorer = options.withScores || isRanked
+      ? yield* scorerOf(context, index, selection, { name: options.scorer })
+      : null;
     const found = yield* search(context, index, { ...request, scorer });
     return yield* resultsReply(context, local.client, found, (row) => partsOf(row, options));
   }, { timeoutMs: options.timeoutMs, waitsForOwnFields: true });
@@ -151,7 +152,7 @@ function requestOf(
         "'search-max-search-results'",
     );
   }
-  const distances = distancesOf(selection);
+  const distances = distancesOf(index, selection);
   const sortDistanceTerm = sortBy && distances.get(sortBy.name);
   if (sortBy !== undefined && sortDistanceTerm === undefined && !index.findField(sortBy.name)) {
     fail(`Property ${quoteArgument(sortBy.name)} not loaded nor in schema`);
@@ -159,10 +160,14 @@ function requestOf(
   const sort = sortBy && {
     isDescending: sortBy.isDescending,
     keyOf: (candidate: Candidate) =>
-      sortDistanceTerm ? candidate.distance(sortDistanceTerm) : sortKeyOf(candidate, sortBy.name),
+      sortDistanceTerm
+        ? distanceOf(candidate, sortDistanceTerm) ?? null
+        : sortKeyOf(candidate, sortBy.name),
   };
   // As in RediSearch, the distances and the property of SORTBY come first.
-  const first = options.returnedProperties ??
+  const ranks = new Map(distances.keys().map((name, at) => [name, at]));
+  const rankOf = ([property]: readonly Bytes[]) => ranks.get(property) ?? ranks.size;
+  const first = options.returnedProperties?.toSorted((a, b) => rankOf(a) - rankOf(b)) ??
     [...distances.keys(), ...sortBy ? [sortBy.name] : []].map((name) => [name, name] as const);
   const excerpt = options.excerpts.formatterFor(index, selection.query, context.hold);
   const properties = { distances, first, excerpt };
@@ -178,7 +183,7 @@ function requestOf(
 
 /** The properties that a request names. */
 interface Properties {
-  readonly distances: ReadonlyMap<Bytes, VectorTerm>;
+  readonly distances: ReadonlyMap<Bytes, Distance>;
   /** The properties that each row begins with, and their names in the reply. */
   readonly first: readonly (readonly [property: Bytes, as: Bytes])[];
   readonly excerpt: ExcerptFormatter | undefined;
@@ -191,7 +196,7 @@ function contentOf(
   { returnedProperties, dialect }: SearchOptions,
 ): Row["content"] {
   const { index } = candidate;
-  const source = index.source(candidate.key)!;
+  const key = new KeyProperties(index, candidate.key, index.source(candidate.key)!, dialect);
   const content: (readonly [Bytes, Bytes])[] = [];
   const add = (property: Bytes, name: Bytes, text: Bytes) => {
     context.hold(name.length + text.length + 2 * REPLY_STRING_BYTES);
@@ -199,13 +204,15 @@ function contentOf(
   };
   const textOf = (property: Bytes) => {
     const term = distances.get(property);
-    if (term === undefined) {
-      const values = valuesOf(index, source, property);
-      // Before dialect 3, a JSON null counts as a missing property.
-      return values[0] === null && dialect < 3 ? undefined : propertyText(index, values, dialect);
+    if (term !== undefined) {
+      const distance = distanceOf(candidate, term);
+      return distance === undefined ? undefined : toText(distance);
     }
-    const distance = candidate.distance(term);
-    return distance === Infinity ? undefined : distanceText(distance);
+    if (returnedProperties !== undefined) return propertyText(key.loaded(property));
+    // The property of SORTBY is shown as it is sorted, unless the hash has a field of that name.
+    const isStored = index.definition.on === "HASH" &&
+      index.field(property).identifier === property;
+    return propertyText(isStored ? key.stored(property) : key.used(property));
   };
   const addedNames = new Set<Bytes>();
   for (const [property, name] of first) {
@@ -215,10 +222,17 @@ function contentOf(
     add(property, name, text);
   }
   if (returnedProperties !== undefined) return content;
-  for (const [name, value] of source.entries()) {
-    if (!addedNames.has(name)) add(name, name, propertyText(index, [value], dialect)!);
+  for (const [name, value] of key.all(/* isTyped */ false)) {
+    if (!addedNames.has(name)) add(name, name, propertyText(value) ?? "null");
   }
   return content;
+}
+
+/** The text of a property in the reply. A JSON null counts as a missing property. */
+function propertyText(value: Scalar | JsonMatches | undefined): Bytes | undefined {
+  if (value === undefined || value === null) return undefined;
+  if (value instanceof JsonMatches) return value.json;
+  return isNumber(value) ? numberText(value) : value;
 }
 
 const ID = new Status("id");

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import { optionName } from "../parse.ts";
 
 /** The aggregators, at the numbers that RDB files give them. */
@@ -50,6 +51,9 @@ export function interpolate(before: Sample, after: Sample, time: number): number
     (after.value - before.value) * (time - before.time) / (after.time - before.time);
 }
 
+/** Scales a sum of up to 2^53 doubles into the range of a double. */
+const SUM_SCALE = 2 ** -53;
+
 /** The state that the aggregators need for the samples in one bucket. */
 export class Bucket {
   start: number;
@@ -78,13 +82,15 @@ export class Bucket {
   last = NaN;
   /** The integral from `firstTime` to `lastTime`. */
   area = 0;
+  /** The sum times SUM_SCALE, once `sum` has overflowed. */
+  scaledSum: number | undefined;
 
   constructor(start: number) {
     this.start = start;
   }
 
   /** Adds a sample, which must be later than all others or earlier than all others. */
-  add(time: number, value: number): void {
+  add(time: number, value: number, version: number): void {
     if (Number.isNaN(value)) {
       this.nanCount++;
       return;
@@ -102,7 +108,11 @@ export class Bucket {
       this.firstTime = time;
       this.first = value;
     }
-    this.sum += value;
+    const sum = this.sum + value;
+    if (!Number.isFinite(sum) && version >= SINCE.largeAverages) {
+      this.scaledSum = (this.scaledSum ?? this.sum * SUM_SCALE) + value * SUM_SCALE;
+    }
+    this.sum = sum;
     if (value < this.min) this.min = value;
     if (value > this.max) this.max = value;
     const deviation = value - this.origin;
@@ -143,7 +153,8 @@ export class Bucket {
     if (count === 0) return NaN;
     switch (aggregator) {
       case "avg":
-        return this.sum / count;
+        if (this.scaledSum === undefined) return this.sum / count;
+        return this.scaledSum / count / SUM_SCALE;
       case "range":
         return this.max - this.min;
       case "twa":
@@ -182,6 +193,7 @@ export class Bucket {
       this.lastTime,
       this.last,
       this.area,
+      ...this.scaledSum === undefined ? [] : [this.scaledSum],
     ];
   }
 
@@ -202,6 +214,7 @@ export class Bucket {
       bucket.lastTime,
       bucket.last,
       bucket.area,
+      bucket.scaledSum,
     ] = numbers;
     return bucket;
   }

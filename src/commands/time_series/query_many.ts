@@ -175,7 +175,7 @@ function* reduceGroups(
           context.hold(BUCKET_BYTES);
           return new Bucket(time);
         });
-        bucket.add(time, values[at]);
+        bucket.add(time, values[at], context.version);
         if (context.shouldYield()) yield;
       }
     }

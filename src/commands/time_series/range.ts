@@ -157,6 +157,7 @@ export class Scanner {
   /** The buckets that have samples, in reply order, until they yield `range.count` rows. */
   *buckets(range: Range, aggregation: Aggregation): Task<Bucket[]> {
     const { durationMs, aggregators, reportsEmpty } = aggregation;
+    const { version } = this.#context;
     const buckets: Bucket[] = [];
     const step = range.isReverse ? -1 : 1;
     let rowsLeft = range.count;
@@ -171,7 +172,7 @@ export class Scanner {
           bucket = new Bucket(bucketStart(aggregation, time));
           buckets.push(bucket);
         }
-        bucket.add(time, values[at]);
+        bucket.add(time, values[at], version);
       }
       return true;
     });

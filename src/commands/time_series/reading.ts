@@ -37,6 +37,8 @@ export interface QueryContext
   find(key: Bytes): KeyRecord | undefined;
   /** Undefined if the reply must suit both protocols. */
   readonly protocol: 2 | 3 | undefined;
+  /** The version of the state machine: see state_versions.ts. */
+  readonly version: number;
 }
 
 /** Parses a request, and returns its query. */
@@ -62,6 +64,7 @@ export function unslicedContext(context: DataContext, hold: (bytes: number) => v
     ops: context.ops,
     db: context.db,
     protocol: undefined,
+    version: context.version,
     find: (key) => context.find(key),
     findSilently: (key) => context.findSilently(key),
     isVisible: () => true,
@@ -118,6 +121,7 @@ function slicedContext(context: TaskContext, protocol: QueryContext["protocol"])
   return {
     ...context,
     protocol,
+    version: ops.applied.version,
     find: (key) => ifUnexpired(ops.find(db, key)),
     findSilently: (key) => ifUnexpired(ops.findWithoutUse(db, key)),
   };

@@ -5,7 +5,6 @@
  */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { keySlot } from "../../base/slots.ts";
 import { OK, type Reply, wrongArity } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import {
@@ -71,8 +70,7 @@ export function toStoredRule(rule: Rule): StoredRule {
 
 /** The destination of a rule that is in effect. */
 function destinationOf(keys: KeyLookup, source: PagedSeries, key: Bytes): PagedSeries | undefined {
-  const { shards } = keys.ops;
-  if (shards.isSharded && !shards.owns(keySlot(key))) return undefined;
+  if (!keys.ops.shards.ownsKey(keys.db, key)) return undefined;
   const destination = key === source.name ? undefined : seriesAt(keys, key);
   return destination?.source === source.name ? destination : undefined;
 }
@@ -142,7 +140,7 @@ export function compactAppended(context: DataContext, series: PagedSeries, sampl
     }
     const open = previous?.start === start ? previous : new Bucket(start);
     rule.open = open;
-    open.add(sample.time, sample.value);
+    open.add(sample.time, sample.value, context.version);
     if (isNumber && open.count === 1) extendOpenBucket(rule);
   });
 }

@@ -18,7 +18,9 @@ const numeric = (run: (a: number, b: number) => number | boolean): Operation => 
   run(toNumber(a) || 0, toNumber(b) || 0);
 
 function areEqual(a: Value, b: Value): boolean {
-  return typeof a === typeof b || a === null || b === null ? a === b : toNumber(a) === toNumber(b);
+  if (typeof a === typeof b || a === null || b === null) return a === b;
+  // An empty text equals 0.
+  return toNumber(a || 0) === toNumber(b || 0);
 }
 
 /** The binary operators, from the lowest precedence to the highest. */

@@ -42,6 +42,17 @@ test("inner values of a deep path come first", async () => {
   expect(await redis.json.type("deep", "$..a")).toEqual(["object", "integer"]);
 });
 
+test("writes reply with inner values first too, also in a transaction", async () => {
+  const document = { n: 1, a: [1], s: "a", t: true, o: { n: 5, a: [2, 3], s: "bc", t: false } };
+  await redis.json.set("order", "$", document);
+  expect(await redis.json.numincrby("order", "$..n", 1)).toEqual([6, 2]);
+  expect(await redis.json.strappend("order", "$..s", '"x"')).toEqual([3, 2]);
+  const batch = redis.multi().json.nummultby("order", "$..n", 2).json.toggle("order", "$..t")
+    .json.arrappend("order", "$..a", 7).json.arrinsert("order", "$..a", 0, 0)
+    .json.arrpop("order", "$..a", 1).json.arrtrim("order", "$..a", 0, 9);
+  expect(await batch.exec()).toEqual([[12, 4], [1, 0], [3, 2], [4, 3], [2, 1], [3, 2]]);
+});
+
 test("arrays", async () => {
   await redis.json.set("list", "$", { a: ["x", "y"], n: 1 });
   expect(await redis.json.arrappend("list", "$.a", '"z"')).toEqual([3]);
@@ -55,9 +66,9 @@ test("arrays", async () => {
 
 test("numbers, strings and booleans", async () => {
   await redis.json.set("many", "$", { a: "foo", n: { a: 2 }, m: { a: 5 }, t: true });
-  expect(await redis.json.numincrby("many", "$..a", 2)).toEqual([null, 4, 7]);
+  expect(await redis.json.numincrby("many", "$..a", 2)).toEqual([4, 7, null]);
   expect(await redis.json.nummultby("many", "$.m.a", 2)).toEqual([14]);
-  expect(await redis.json.strappend("many", "$..a", '"bar"')).toEqual([6, null, null]);
+  expect(await redis.json.strappend("many", "$..a", '"bar"')).toEqual([null, null, 6]);
   expect((await redis.json.strlen("many", "$.a")) as unknown).toEqual([6]);
   expect(await redis.json.toggle("many", "$.t")).toEqual([0]);
   expect(await redis.json.get<unknown>("many", "$.t")).toEqual([false]);
@@ -130,14 +141,14 @@ test("arrays at several paths, and at the edges", async () => {
     [() => json.set("arrays", "$", { x: [1, 2, 1, 3], y: { x: ["a"] }, z: { x: 5 } }), "OK"],
     [() => json.arrlen("arrays", "$..x"), [1, null, 4]],
     [() => json.arrlen("arrays"), [null]],
-    [() => json.arrappend("arrays", "$..x", 9, { k: [true] }), [6, 3, null]],
+    [() => json.arrappend("arrays", "$..x", 9, { k: [true] }), [3, null, 6]],
     [() => json.arrindex("arrays", "$.x", 1), [0]],
     [() => json.arrindex("arrays", "$.x", 1, 1), [2]],
     [() => json.arrindex("arrays", "$.x", 1, 1, 2), [-1]],
     [() => json.arrindex("arrays", "$..x", 9), [1, null, 4]],
     [() => json.arrinsert("arrays", "$.x", -1, 0), [7]],
     [() => json.arrpop("arrays", "$.x"), [{ k: [true] }]],
-    [() => json.arrpop("arrays", "$..x", 0), [1, "a", null]],
+    [() => json.arrpop("arrays", "$..x", 0), ["a", null, 1]],
     [() => json.arrtrim("arrays", "$.x", 1, -2), [3]],
     [() => json.get("arrays", "$.x"), [[1, 3, 9]]],
     [() => json.arrtrim("arrays", "$.x", 5, 9), [0]],
@@ -150,11 +161,11 @@ test("numbers, text, booleans and objects at several paths", async () => {
   const value = { n: 1, s: "ab", t: true, o: { n: 2.5, s: "c", t: false, k: {} }, l: { n: "x" } };
   await expectSteps([
     [() => json.set("places", "$", value), "OK"],
-    [() => json.numincrby("places", "$..n", 0.5), [1.5, 3, null]],
+    [() => json.numincrby("places", "$..n", 0.5), [3, null, 1.5]],
     [() => json.nummultby("places", "$.o.n", 3), [9]],
     [() => json.strappend("places", "$.s", '"!"'), [3]],
     [() => json.strlen("places", "$..s"), [1, 3]],
-    [() => json.toggle("places", "$..t"), [0, 1]],
+    [() => json.toggle("places", "$..t"), [1, 0]],
     [() => json.objlen("places", "$.*"), [null, null, null, 4, 1]],
     [() => json.objkeys("places", "$.o"), [["n", "s", "t", "k"]]],
     [() => json.type("places", "$.*"), ["number", "string", "boolean", "object", "object"]],

@@ -42,9 +42,9 @@ test("words are stemmed, scored and matched in phrases", async () => {
   expect(await keys("@body:fox cook")).toBe("");
   expect(await keys("@body:fox cook", "DIALECT", "2")).toBe("a");
   expect(await keys('(@body:"quick The fox")')).toBe("Syntax error at offset 14 near The");
-  // One of two documents has the word once, with the weight 5, among 6 words; the mean is 5.
-  const [, , score] = await run("FT.SEARCH idx cook WITHSCORES NOCONTENT") as string[];
-  expect(Number(score)).toBeCloseTo(Math.log(2) * 5 * 2.2 / (5 + 1.2 * (0.25 + 0.75 * 6 / 5)));
+  // One of two documents has the word once, with the weight 5. Its length is 10, and the mean 9.
+  const [, , score] = await run("FT.SEARCH idx cooking VERBATIM WITHSCORES NOCONTENT") as string[];
+  expect(Number(score)).toBeCloseTo(Math.log(2) * 5 * 2.2 / (5 + 1.2 * (0.25 + 0.75 * 10 / 9)));
 });
 
 test("JSON paths, geo, missing fields and returned properties", async () => {
@@ -198,8 +198,7 @@ test("FT.AGGREGATE groups, computes, filters and sorts", async () => {
 });
 
 test.each([
-  ['2 + ""', "2"],
-  ["1 / 0", "nan"],
+  ["1 / 0", "inf"],
   ["1 ^ inf", "1"],
   ['substr("abc", -4, 1)', ""],
   ['timefmt(0, "")', null],

@@ -44,6 +44,7 @@ test.each([
   "(salt pepper)?",
   '"salt", pepper',
   "salt/pepper!",
+  "salt\\pepper",
   "salt + pepper.",
   "...salt ^ `pepper` @ $",
   "salt <pepper>",
@@ -87,4 +88,20 @@ test.each(WORDS)("each kind of term finds %s in any case", async (word) => {
       expect(await matches(utf8Encode(query), ...options), query).toBe("k0 k1");
     }
   }
+});
+
+test.each([
+  ["@g:{$a $b}", "k"],
+  ["@g:{new $b}", "k"],
+  ['@g:{"C:\\temp"}', "k"],
+  ["@n:[- 1 + 1]", "k"],
+  ["@n:[(0]", expect.stringContaining("needs two bounds")],
+  ["@p:[0 0 inf km]", "k"],
+  ["(salt corn)=>{$slop: 98}", ""],
+  ["(salt corn)=>{$slop: 99}", "k"],
+])("%s gives %s", async (query, expected) => {
+  await run("FT.CREATE idx ON JSON SCHEMA $.g AS g TAG $.n AS n NUMERIC $.p AS p GEO $.t TEXT");
+  const document = { g: ["new york", "C:\\temp"], n: 0, p: "170,80", t: ["salt", "corn"] };
+  await run("JSON.SET k $", JSON.stringify(document));
+  expect(await matches(query, ..."PARAMS 4 a new b york DIALECT 2".split(" "))).toEqual(expected);
 });

@@ -97,7 +97,7 @@ test("FT.HYBRID adds the reciprocal ranks of both searches", async () => {
   await run("HSET b t salt v", blob([1]));
   const command = "FT.HYBRID idx SEARCH salt VSIM @v $q COMBINE RRF 2 CONSTANT 0 PARAMS 2 q";
   expect((await run(command, blob([0])) as unknown[])[3])
-    .toEqual([["__score", "1.5", "__key", "b"], ["__score", "1", "__key", "a"]]);
+    .toEqual([["__key", "b", "__score", "1.5"], ["__key", "a", "__score", "1"]]);
   expect((await run(command, blob([0]), "NOSORT") as unknown[])[3]).toHaveLength(2);
 });
 
@@ -138,4 +138,41 @@ test("TRAINING_THRESHOLD needs COMPRESSION", async () => {
     "COMPRESSION",
   );
   expect(await run(`${create(10)} TRAINING_THRESHOLD 2048 COMPRESSION LVQ8`)).toBe("OK");
+});
+
+test("FLOAT64 vectors are compared in double precision", async () => {
+  await run("FT.CREATE idx SCHEMA v VECTOR FLAT 6 TYPE FLOAT64 DIM 1 DISTANCE_METRIC L2");
+  const vector = (offset: number) => bytesOf(Float64Array.of(1e9 + 30 + offset));
+  for (const offset of [9, 3, 1]) await run(`HSET k${offset} v`, vector(offset));
+  expect(await nearest(vector(0))).toBe("k1 d 1 k3 d 9 k9 d 81");
+  expect(await matches("*=>[KNN 1 @v $q]", "PARAMS", "2", "q", vector(2.5))).toBe("k3");
+  expect(await matches("@v:[VECTOR_RANGE 9 $q]", "PARAMS", "2", "q", vector(0))).toBe("k1 k3");
+});
+
+test("a range has a distance only for the vectors within it", async () => {
+  await run("FT.CREATE idx SCHEMA t TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2");
+  await run("HSET a t corn v", blob([1]));
+  await run("HSET b t salt v", blob([9]));
+  const query = (name: string) => `salt | @v:[VECTOR_RANGE 2 $q]=>{$yield_distance_as: ${name}}`;
+  const options = ["PARAMS", "2", "q", blob([0]), "DIALECT", "2"];
+  expect(await run("FT.SEARCH idx", query("d"), ...options, "RETURN", "1", "d"))
+    .toEqual([2, "b", [], "a", ["d", "1"]]);
+  expect(await run("FT.AGGREGATE idx", query("d"), ...options)).toEqual([2, ["d", "1"], []]);
+  expect(await run("FT.AGGREGATE idx", `corn | ${query("d")} rice`, ...options))
+    .toEqual([2, [], []]);
+  expect(await run("FT.SEARCH idx", query("t"), ...options)).toInclude("already exists in schema");
+});
+
+test("RETURN has the key's name, and a NUMERIC field as a number", async () => {
+  await run("FT.CREATE idx SCHEMA n NUMERIC");
+  await run("HSET a n 1.50");
+  expect(await run("FT.SEARCH idx * RETURN 2 __key n FORMAT STRING"))
+    .toEqual([1, "a", ["__key", "a", "n", "1.5"]]);
+  expect(await run("FT.SEARCH idx * SORTBY n")).toEqual([1, "a", ["n", "1.50"]]);
+});
+
+test("a summary is on one line", async () => {
+  await run("FT.CREATE idx SCHEMA t TEXT");
+  await run("HSET a t", "one\n\n  two");
+  expect(await run("FT.SEARCH idx two SUMMARIZE")).toEqual([1, "a", ["t", "one two... "]]);
 });

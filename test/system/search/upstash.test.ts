@@ -409,3 +409,38 @@ test("random filters and aggregations get a result or a clear error", async () =
   }
   expect(await run("INFO stats")).toInclude("total_command_defects:0");
 }, 120_000);
+
+test("$rrf merges ranked lists, and $standard sets their weights", async () => {
+  const [wireless, bolt] = [{ name: "wireless" }, { brand: "Bolt" }];
+  const ranks = async (filter: object) => Array.from(await keys(filter));
+  const [first, second] = [await ranks(wireless), await ranks(bolt)];
+  const points = (list: string[], key: string) =>
+    list.includes(key) ? 1 / (list.indexOf(key) + 11) : 0;
+  const retrievers = [wireless, { $standard: { query: bolt, weight: 3 } }];
+  const $rrf = { retrievers, rankConstant: 10, window: 5 };
+  const matches = await index().query({ filter: { $rrf }, limit: 5 });
+  expect(matches.map(({ key }) => key)).toEqual(["p:b", "p:c", "p:a"]);
+  for (const { key, score } of matches) {
+    expect(score).toBeCloseTo(points(first, key[2]) + 3 * points(second, key[2]), 10);
+  }
+  expect(matches[0].data).toEqual(PRODUCTS.b);
+  expect(await keys({ $rrf }, { limit: 2, offset: 2 })).toBe("a");
+  expect(await keys({ $rrf: { ...$rrf, window: 2 } }, { limit: 2, offset: 2 })).toBe("");
+  expect(await keys({ $rrf: { retrievers } }, { limit: 1 })).toBe(second[0]);
+  expect(await keys({ $standard: { query: wireless } })).toBe(first.join(""));
+  expect(await index().count({ filter: { $rrf: { ...$rrf, window: 1 } } })).toEqual({ count: 3 });
+  expect(await aggregate({ $sum: { field: "price" } }, { $rrf })).toEqual({ value: 410.5 });
+});
+
+test.each([
+  ['{"$rrf":{"retrievers":[{}]}}', "2 to 10"],
+  ['{"$rrf":{"retrievers":[{},{}]},"brand":"Bolt"}', "only key"],
+  ['{"$rrf":{"retrievers":[{},{"$rrf":{}}]}}', "Unknown operator"],
+  ['{"$rrf":{"retrievers":[{},{}],"window":5}}', "LIMIT must not be larger"],
+  ['{"$rrf":{"retrievers":[{},{}]}} OFFSET 1', "needs a 'window'"],
+  ['{"$rrf":{"retrievers":[{},{}]}} ORDERBY price', "ORDERBY cannot"],
+  ['{"$standard":{"query":{},"weight":2}}', "only inside $rrf"],
+  ['{"$ann":{"field":"name","query":"a"}}', "not supported"],
+])("the retriever %s is refused", async (line, error) => {
+  expect(await run(`SEARCH.QUERY idx ${line}`)).toContain(error);
+});

@@ -26,6 +26,8 @@ export interface JsonPath {
   readonly isLegacy: boolean;
   /** Empty for the root. */
   readonly segments: readonly Segment[];
+  /** The log asks for inner values first: see ../reply_order.ts. */
+  readonly deepestFirst?: boolean;
 }
 
 /** A path in a filter, from the current value (`@`) or from the root (`$`). */

@@ -1,15 +1,14 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { fail } from "../../command_error.ts";
-import { quoteArgument } from "../arguments.ts";
 import type { SearchIndex } from "../index/search_index.ts";
-import { distancesOf, propertyText, valuesOf } from "../properties.ts";
+import { distanceOf, distancesOf, KeyProperties } from "../properties.ts";
 import { matchingIds, scorerOf } from "../query/execute.ts";
 import { Candidate } from "../query/match.ts";
 import { parseQuery } from "../query/parse_query.ts";
 import { COST, Outdated, type Task, type TaskContext } from "../task.ts";
 import type { Pipeline } from "./pipeline.ts";
-import { type Rows, setWithinLimit, type StepContext } from "./steps.ts";
-import { type Row, rowBytes, toNumber, type Value } from "./values.ts";
+import { StepBuilder } from "./step_builder.ts";
+import type { Rows, Step, StepContext } from "./steps.ts";
+import { type Row, rowBytes } from "./values.ts";
 
 /** A matching document, and the properties that the search computes for it. */
 export interface Match {
@@ -22,6 +21,8 @@ export interface Match {
 export interface Matches {
   /** The properties that are not read from the keys. */
   readonly computedProperties: readonly Bytes[];
+  /** Those of the computed properties that replies begin with. */
+  readonly firstProperties: readonly Bytes[];
   /** Runs the search, and returns its matches. */
   find(context: TaskContext): Task<Iterable<Match>>;
 }
@@ -35,17 +36,22 @@ export function matchesOf(
 ): Matches {
   const { addsScores } = pipeline;
   const selection = parseQuery(index, text, pipeline.forQuery(context, index));
-  const distances = distancesOf(selection);
+  const distances = distancesOf(index, selection);
+  const computedProperties = [...distances.keys(), ...addsScores ? ["__score"] : []];
   return {
-    computedProperties: [...distances.keys(), ...addsScores ? ["__score"] : []],
+    computedProperties,
+    firstProperties: computedProperties,
     *find(context) {
       const scorer = addsScores
-        ? yield* scorerOf(context, index, selection, pipeline.scorer)
+        ? yield* scorerOf(context, index, selection, { name: pipeline.scorer })
         : undefined;
       const ids = yield* matchingIds(context, index, selection);
       const rowOf = (candidate: Candidate): Row => {
         const row: Row = new Map();
-        for (const [name, term] of distances) row.set(name, candidate.distance(term));
+        for (const [name, term] of distances) {
+          const distance = distanceOf(candidate, term);
+          if (distance !== undefined) row.set(name, distance);
+        }
         if (addsScores) row.set("__score", scorer?.score(candidate, selection.query) ?? 0);
         return row;
       };
@@ -57,21 +63,24 @@ export function matchesOf(
 }
 
 /**
- * One running FT.AGGREGATE or FT.HYBRID: it loads a row for each match, and passes the rows lazily
+ * One running FT.AGGREGATE or FT.HYBRID: it makes a row for each match, and passes the rows lazily
  * through the steps of the pipeline. A cursor keeps this object between requests.
  *
  * The set of matches is taken at one log index. The properties of a match are read when its row
  * passes through the steps, so they may be newer.
  */
 export class Aggregation implements StepContext {
-  /** The number of rows that the last sorting or grouping step has seen or produced. */
-  total: number | undefined;
+  /** See `StepContext.total`. Each `read` counts from 0. */
+  total = 0;
   /** The memory that the steps keep, in bytes. */
   heldBytes = 0;
   /** Whether `read` has reached the end of the rows. */
   isDone = false;
   readonly pipeline: Pipeline;
   readonly index: SearchIndex;
+  /** The properties that the reply shows first in each row. */
+  readonly names: ReadonlySet<Bytes>;
+  readonly #steps: readonly Step[];
   readonly #matches: Matches;
   /** The context of the request that is reading. Each FT.CURSOR READ replaces it. */
   #context: TaskContext;
@@ -84,12 +93,21 @@ export class Aggregation implements StepContext {
     this.index = index;
     this.pipeline = pipeline;
     this.#matches = matches;
-    if (pipeline.loadsAll) return;
-    for (const name of pipeline.implicitProperties) {
-      const isKnown = index.findField(name) !== undefined ||
-        matches.computedProperties.includes(name) || name === "__key";
-      if (!isKnown) fail(`Property ${quoteArgument(name)} not loaded nor in schema`);
-    }
+    const builder = new StepBuilder(index, matches.computedProperties, matches.firstProperties);
+    for (const clause of pipeline.clauses) clause(builder);
+    this.names = builder.names;
+    this.#steps = builder.steps;
+  }
+
+  get countsAll(): boolean {
+    return this.pipeline.countsAll;
+  }
+
+  propertiesOf(key: Bytes): KeyProperties | undefined {
+    const { index } = this;
+    if (!index.has(key)) return undefined;
+    if (!this.#context.seesAllKeys && !this.#context.isVisible(key)) return undefined;
+    return new KeyProperties(index, key, index.source(key)!, this.pipeline.dialect);
   }
 
   shouldYield(steps?: number): boolean {
@@ -105,11 +123,11 @@ export class Aggregation implements StepContext {
   *read(context: TaskContext, count: number): Task<Row[]> {
     this.#context = context;
     if (this.index.isClosed) throw new Outdated();
+    this.total = 0;
     if (this.#rows === undefined) {
       const found = yield* this.#matches.find(context);
       if (this.index.isClosed) throw new Outdated();
-      const { steps } = this.pipeline;
-      this.#rows = steps.reduce((rows, step) => step(rows, this), this.#loadRows(found));
+      this.#rows = this.#steps.reduce((rows, step) => step(rows, this), this.#rowsOf(found));
     }
     const rows: Row[] = [];
     while (rows.length < count) {
@@ -131,11 +149,10 @@ export class Aggregation implements StepContext {
   }
 
   /** Yields a row for each match that still exists and that the client may read. */
-  *#loadRows(matches: Iterable<Match>): Rows {
-    const { index, pipeline: { loadsAll, loadedProperties, dialect } } = this;
+  *#rowsOf(matches: Iterable<Match>): Rows {
     for (const { id, rowOf } of matches) {
       if (this.shouldYield(COST.large)) yield;
-      const candidate = new Candidate(index, id);
+      const candidate = new Candidate(this.index, id);
       if (!candidate.exists) continue;
       const { key } = candidate.document;
       if (!this.#context.seesAllKeys) {
@@ -143,34 +160,9 @@ export class Aggregation implements StepContext {
         candidate.dropExpiredFields();
       }
       const row = rowOf(candidate);
-      const source = loadsAll || loadedProperties.size > 0 ? index.source(key)! : undefined;
-      const add = (name: Bytes, property: Bytes, text: Bytes | undefined) => {
-        if (text !== undefined && !row.has(name)) {
-          setWithinLimit(this, row, name, this.#toFieldValue(property, text));
-        }
-      };
-      if (loadsAll) {
-        for (const [name, value] of source!.entries()) {
-          add(name, name, propertyText(index, [value], dialect));
-        }
-      }
-      for (const [name, property] of loadedProperties) {
-        if (row.has(property) && this.#matches.computedProperties.includes(property)) {
-          row.set(name, row.get(property)!);
-          continue;
-        }
-        const values = property === "__key" ? undefined : valuesOf(index, source!, property);
-        // Before dialect 3, a JSON null becomes a missing value, and not the text "null".
-        if (values?.[0] === null && dialect < 3 && !row.has(name)) row.set(name, null);
-        add(name, property, values === undefined ? key : propertyText(index, values, dialect));
-      }
+      row.key = key;
+      this.total++;
       yield row;
     }
-  }
-
-  /** Converts the text of a NUMERIC field to a number. Other texts stay unchanged. */
-  #toFieldValue(property: Bytes, text: Bytes): Value {
-    const number = this.index.findField(property)?.type === "NUMERIC" ? toNumber(text) : NaN;
-    return Number.isNaN(number) ? text : number;
   }
 }

@@ -91,11 +91,11 @@ function* readRows(
   count: number,
 ): Task<Reply> {
   const rows = yield* aggregation.read(context, count);
-  const total = aggregation.total ?? rows.length;
+  const total = Math.max(aggregation.total, rows.length);
   return yield* resultsReply(
     context,
     client,
     { total, rows },
-    (row) => [[ATTRIBUTES, rowReply(row)]],
+    (row) => [[ATTRIBUTES, rowReply(row, aggregation.names)]],
   );
 }

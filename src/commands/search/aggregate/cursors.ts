@@ -18,7 +18,7 @@ export interface Cursor<T> {
 }
 
 /** The open cursors of this node. */
-export class Cursors<T> {
+export class Cursors<T extends { readonly index: { readonly isClosed: boolean } }> {
   readonly #cursors = new Map<number, Cursor<T>>();
 
   /**
@@ -37,11 +37,13 @@ export class Cursors<T> {
    * Stores a cursor under this id, or the next free one. Returns the id used. Throws CommandError.
    */
   put(id: number, cursor: Cursor<T>): number {
-    const own = [...this.#cursors.values()].filter(({ tenant }) => tenant === cursor.tenant);
+    const own = [...this.#cursors].filter(([, { tenant }]) => tenant === cursor.tenant);
     if (own.length >= CURSORS_MAX) {
-      fail(
+      // A cursor whose index was dropped can no longer be read.
+      const [unusableId] = own.find(([, { aggregation }]) => aggregation.index.isClosed) ?? fail(
         `A node has at most ${CURSORS_MAX} cursors: read them to their end, or use FT.CURSOR DEL`,
       );
+      this.#cursors.delete(unusableId);
     }
     while (this.#cursors.has(id)) id++;
     this.#cursors.set(id, cursor);

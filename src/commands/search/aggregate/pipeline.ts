@@ -1,11 +1,11 @@
 import { fail } from "../../command_error.ts";
 import { QUERY_BYTES_MAX } from "../query/parse_query.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { Arguments, quoteArgument } from "../arguments.ts";
+import { Arguments } from "../arguments.ts";
 import { CommonOptions } from "../options.ts";
 import { parseExpression } from "./expression.ts";
-import { type Accumulator, parseReducer } from "./reducers.ts";
-import { applyStep, filterStep, groupStep, limitStep, sortStep, type Step } from "./steps.ts";
+import type { Arrangement, Reducer, StepBuilder } from "./step_builder.ts";
+import { parseReducer } from "./reducers.ts";
 
 const STEPS_MAX = 64;
 /**
@@ -13,8 +13,6 @@ const STEPS_MAX = 64;
  * many arguments, because `property AS name` takes three.
  */
 const PROPERTIES_MAX = 256;
-/** Without MAX or LIMIT, SORTBY keeps this many rows, as in RediSearch. */
-const SORTED_DEFAULT = 10;
 const CURSOR_ROWS_DEFAULT = 1000;
 /** The default and the maximum of MAXIDLE. */
 const CURSOR_IDLE_MS_MAX = 300_000;
@@ -30,60 +28,70 @@ function parseCursorOptions(args: Arguments): { count: number; idleMs: number } 
   }
 }
 
-/** The parsed options and steps of FT.AGGREGATE or FT.HYBRID. The constructor throws CommandError. */
+/** Adds the steps of a clause. This follows the parsing, because steps depend on the schema. */
+type Clause = (builder: StepBuilder) => void;
+
+/** The options and clauses of FT.AGGREGATE or FT.HYBRID. The constructor throws CommandError. */
 export class Pipeline extends CommonOptions {
-  readonly steps: Step[] = [];
-  /** The key's properties that are loaded into each row, by their names in the row. */
-  readonly loadedProperties = new Map<Bytes, Bytes>();
-  /**
-   * The properties that are loaded because a step uses them, although no LOAD has named them. The
-   * schema or the query must define them.
-   */
-  readonly implicitProperties: Bytes[] = [];
-  /** Whether the request has `LOAD *`. */
-  loadsAll = false;
-  hasLoad = false;
-  hasLimit = false;
+  readonly clauses: Clause[] = [];
+  /** The number of LOAD clauses. */
+  loadCount = 0;
   addsScores = false;
   /** The options of WITHCURSOR; undefined without it. */
   cursor: { count: number; idleMs: number } | undefined;
-  /** The properties that the steps so far have produced. */
-  #producedProperties = new Set<Bytes>();
-  /** Whether a GROUPBY has been parsed. Later steps can no longer load properties from keys. */
-  #isGrouped = false;
-  readonly #sortedRows: number;
+  /** The LIMIT and SORTBY since the last GROUPBY. */
+  #arrangement: Arrangement | undefined;
+  readonly #isHybrid: boolean;
 
-  /** SORTBY keeps `sortedRows` without MAX or LIMIT. `takesNoSort` allows the option NOSORT. */
-  constructor(
-    args: Arguments,
-    { dialect = 1, sortedRows = SORTED_DEFAULT, takesNoSort = false } = {},
-  ) {
+  /** FT.HYBRID has the default dialect 2 and the option NOSORT, and loads before all other steps. */
+  constructor(args: Arguments, { isHybrid = false } = {}) {
     super();
-    this.dialect = dialect;
-    this.#sortedRows = sortedRows;
+    this.#isHybrid = isHybrid;
+    if (isHybrid) this.dialect = 2;
     while (!args.isEnd) {
       // NOSORT permits any order, so it can be ignored.
-      if (takesNoSort && args.accept("NOSORT")) continue;
+      if (isHybrid && args.accept("NOSORT")) continue;
       if (!this.accept(args)) this.#parseOption(args);
-      if (this.steps.length > STEPS_MAX) fail(`An aggregation has at most ${STEPS_MAX} steps`);
+      if (this.clauses.length > STEPS_MAX) fail(`An aggregation has at most ${STEPS_MAX} steps`);
+    }
+    if (this.countsAll && this.cursor !== undefined) {
+      fail("FT.AGGREGATE does not support using WITHCOUNT and WITHCURSOR together");
     }
   }
 
+  /**
+   * Returns the arrangement after the last GROUPBY, and adds it if there is none. As in RediSearch,
+   * LIMIT and SORTBY form one step in any order, at the position of the first of them.
+   */
+  arrangement(): Arrangement {
+    if (this.#arrangement !== undefined) return this.#arrangement;
+    const arrangement: Arrangement = { keys: [], offset: 0, count: undefined };
+    this.clauses.push((builder) => builder.arrange(arrangement));
+    return this.#arrangement = arrangement;
+  }
+
+  addLoad(clause: Clause): void {
+    this.clauses.splice(this.#isHybrid ? this.loadCount : this.clauses.length, 0, clause);
+    this.loadCount++;
+  }
+
   #parseOption(args: Arguments): void {
-    const { steps } = this;
-    const expression = (text: Bytes) => parseExpression(text, (name) => this.#useProperty(name));
     if (args.accept("LOAD")) this.#parseLoad(args);
     else if (args.accept("ADDSCORES")) this.addsScores = true;
-    else if (args.accept("FILTER")) steps.push(filterStep(expression(args.text("FILTER"))));
-    else if (args.accept("LIMIT")) this.#addLimit(args.integer("LIMIT"), args.integer("LIMIT"));
-    else if (args.accept("GROUPBY")) this.#parseGroupBy(args);
+    else if (args.accept("FILTER")) {
+      const expression = parseExpression(args.text("FILTER"));
+      this.clauses.push((builder) => builder.filter(expression));
+    } else if (args.accept("LIMIT")) {
+      const arrangement = this.arrangement();
+      arrangement.offset = args.integer("LIMIT");
+      arrangement.count = args.integer("LIMIT");
+    } else if (args.accept("GROUPBY")) this.#parseGroupBy(args);
     else if (args.accept("SORTBY")) this.#parseSortBy(args);
     else if (args.accept("APPLY")) {
       const text = args.text("APPLY");
-      const computed = expression(text);
+      const expression = parseExpression(text);
       const name = args.alias() ?? text;
-      this.#producedProperties.add(name);
-      steps.push(applyStep(name, computed));
+      this.clauses.push((builder) => builder.apply(name, expression));
     } else if (args.accept("WITHCURSOR")) this.cursor = parseCursorOptions(args);
     else throw args.unknownArgumentError();
   }
@@ -95,52 +103,27 @@ export class Pipeline extends CommonOptions {
   }
 
   #parseLoad(outer: Arguments): void {
-    if (this.#isGrouped) fail("LOAD must come before GROUPBY");
-    this.hasLoad = true;
-    if (outer.accept("*")) {
-      this.loadsAll = true;
-      return;
-    }
+    if (outer.accept("*")) return this.addLoad((builder) => builder.loadAll());
+    const properties: [name: Bytes, property: Bytes][] = [];
     for (const args = this.#propertyList(outer, "LOAD"); !args.isEnd;) {
       const property = args.property("LOAD");
-      this.loadedProperties.set(args.alias() ?? property, property);
+      properties.push([args.alias() ?? property, property]);
     }
-  }
-
-  /** Notes that a step reads a property. Returns its name. */
-  #useProperty(name: Bytes): Bytes {
-    if (this.#producedProperties.has(name)) return name;
-    if (this.#isGrouped) fail(`Property ${quoteArgument(name)} not loaded nor in pipeline`);
-    if (!this.loadedProperties.has(name)) {
-      this.loadedProperties.set(name, name);
-      this.implicitProperties.push(name);
-    }
-    return name;
+    this.addLoad((builder) => builder.load(properties));
   }
 
   #parseGroupBy(outer: Arguments): void {
     const properties: Bytes[] = [];
     for (const args = this.#propertyList(outer, "GROUPBY"); !args.isEnd;) {
-      properties.push(this.#useProperty(args.property("GROUPBY")));
+      properties.push(args.property("GROUPBY"));
     }
-    const reducers: [name: Bytes, make: () => Accumulator][] = [];
+    const reducers: Reducer[] = [];
     while (outer.accept("REDUCE")) {
       if (reducers.length === PROPERTIES_MAX) fail("GROUPBY has too many reducers");
-      const name = outer.keyword("REDUCE");
-      const items = outer.list(name);
-      if (items.some(({ length }) => length > QUERY_BYTES_MAX)) {
-        fail(`An argument of REDUCE may have ${QUERY_BYTES_MAX} bytes`);
-      }
-      const args = new Arguments(items);
-      const make = parseReducer(name, args, () => this.#useProperty(args.property(name)));
-      if (!args.isEnd) throw args.unknownArgumentError();
-      const defaultAlias = `__generated_alias${name}${items.join().replaceAll("@", "")}`
-        .toLowerCase();
-      reducers.push([outer.alias() ?? defaultAlias, make]);
+      reducers.push(parseReduce(outer));
     }
-    this.steps.push(groupStep(properties, reducers));
-    this.#producedProperties = new Set([...properties, ...reducers.map(([name]) => name)]);
-    this.#isGrouped = true;
+    this.clauses.push((builder) => builder.group(properties, reducers));
+    this.#arrangement = undefined;
   }
 
   #parseSortBy(outer: Arguments): void {
@@ -149,19 +132,34 @@ export class Pipeline extends CommonOptions {
     for (const args = this.#propertyList(outer, "SORTBY"); !args.isEnd;) {
       // Some clients count MAX among these arguments.
       if (args.accept("MAX")) max = args.integer("MAX");
-      else keys.push([this.#useProperty(args.property("SORTBY")), args.direction()]);
+      else keys.push([args.property("SORTBY"), args.direction()]);
     }
     if (outer.accept("MAX")) max = outer.integer("MAX");
-    if (outer.accept("LIMIT")) {
-      const offset = outer.integer("LIMIT");
-      const count = outer.integer("LIMIT");
-      this.steps.push(sortStep(keys, offset + count));
-      this.#addLimit(offset, count);
-    } else this.steps.push(sortStep(keys, max || this.#sortedRows));
+    if (keys.length === 0 && !max) return;
+    const arrangement = this.arrangement();
+    if (arrangement.keys.length > 0) {
+      fail("Multiple SORTBY steps are not allowed. Sort multiple fields in a single step");
+    }
+    arrangement.keys = keys;
+    // MAX replaces the count of an earlier LIMIT, unless that asks only for the total.
+    if (max !== undefined && arrangement.count !== 0) arrangement.count = max || undefined;
   }
+}
 
-  #addLimit(offset: number, count: number): void {
-    this.hasLimit = true;
-    this.steps.push(limitStep(offset, count));
+/** Parses the arguments after REDUCE. */
+function parseReduce(outer: Arguments): Reducer {
+  const name = outer.keyword("REDUCE");
+  const items = outer.list(name);
+  if (items.some(({ length }) => length > QUERY_BYTES_MAX)) {
+    fail(`An argument of REDUCE may have ${QUERY_BYTES_MAX} bytes`);
   }
+  const args = new Arguments(items);
+  const properties: Bytes[] = [];
+  const make = parseReducer(name, args, () => {
+    properties.push(args.property(name));
+    return properties.at(-1)!;
+  });
+  if (!args.isEnd) throw args.unknownArgumentError();
+  const defaultAlias = `__generated_alias${name}${items.join().replaceAll("@", "")}`.toLowerCase();
+  return { name: outer.alias() ?? defaultAlias, properties, make };
 }

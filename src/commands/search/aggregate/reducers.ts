@@ -3,7 +3,16 @@ import { Prng } from "../../../base/prng.ts";
 import { fail } from "../../command_error.ts";
 import { type Arguments, unsupported } from "../arguments.ts";
 import { sortInSlices, type TimeSlice } from "../sliced.ts";
-import { bytesOf, compareValues, identityOf, type Row, toNumber, type Value } from "./values.ts";
+import {
+  bytesOf,
+  compareValues,
+  identityOf,
+  isList,
+  operandOf,
+  type Row,
+  toNumber,
+  type Value,
+} from "./values.ts";
 
 /** The state of a reducer for one group. */
 export interface Accumulator {
@@ -41,18 +50,19 @@ function reducerOf(
 ): () => Accumulator {
   switch (name) {
     case "SUM":
-      return () => folding(property, 0, (sum, number) => sum + number);
+      return summing(property, /* emptySum */ NaN);
     case "MIN":
       return () => folding(property, Infinity, Math.min);
     case "MAX":
       return () => folding(property, -Infinity, Math.max);
     case "AVG":
+      return () => average(property);
     case "STDDEV":
-      return () => meanOrDeviation(property, /* isMean */ name === "AVG");
+      return () => deviation(property);
     case "COUNT_DISTINCT":
     case "COUNT_DISTINCTISH":
     case "TOLIST":
-      return () => distinct(property, /* isList */ name === "TOLIST");
+      return () => distinct(property, /* listsItems */ name === "TOLIST");
     case "QUANTILE": {
       const fraction = args.number(name, 0, 1);
       // The optional resolution is ignored, because the quantile is exact.
@@ -77,6 +87,17 @@ function numberIn(row: Row, property: Bytes): number {
   return toNumber(row.get(property) ?? null);
 }
 
+/** The numbers in a property of a row, which may be a list. */
+function numbersIn(row: Row, property: Bytes): number[] {
+  const value = row.get(property) ?? null;
+  return (isList(value) ? value : [value]).map(toNumber).filter((number) => !Number.isNaN(number));
+}
+
+/** Returns a factory for sums of a property. Without any number, the result is `emptySum`. */
+export function summing(property: Bytes, emptySum: number): () => Accumulator {
+  return () => folding(property, emptySum, (sum, number) => sum + number);
+}
+
 function counting(): Accumulator {
   let count = 0;
   return {
@@ -88,58 +109,70 @@ function counting(): Accumulator {
   };
 }
 
-/** Folds the numbers of a property into one. */
+/** Folds the numbers of a property into one. Without any number, the result is `emptyResult`. */
 function folding(
   property: Bytes,
-  state: number,
+  emptyResult: number,
   fold: (a: number, b: number) => number,
 ): Accumulator {
+  let state: number | undefined;
   return {
     add(row) {
       const number = numberIn(row, property);
-      if (!Number.isNaN(number)) state = fold(state, number);
+      if (!Number.isNaN(number)) state = state === undefined ? number : fold(state, number);
       return 0;
     },
-    result: () => state,
+    result: () => state ?? emptyResult,
   };
 }
 
-/** The mean or the sample standard deviation, by Welford's method. */
-function meanOrDeviation(property: Bytes, isMean: boolean): Accumulator {
+function average(property: Bytes): Accumulator {
   let count = 0;
   let sum = 0;
-  let mean = 0;
-  let squaredDeviations = 0;
   return {
     add(row) {
       const number = numberIn(row, property);
       if (Number.isNaN(number)) return 0;
-      const difference = number - mean;
       count++;
       sum += number;
-      mean += difference / count;
-      squaredDeviations += difference * (number - mean);
       return 0;
     },
-    result() {
-      if (isMean) return sum / (count || 1);
-      return count > 1 ? Math.sqrt(squaredDeviations / (count - 1)) : 0;
-    },
+    result: () => sum / count,
   };
 }
 
-function distinct(property: Bytes, isList: boolean): Accumulator {
+/** The sample standard deviation, by Welford's method. */
+function deviation(property: Bytes): Accumulator {
+  let count = 0;
+  let mean = 0;
+  let squaredDeviations = 0;
+  return {
+    add(row) {
+      for (const number of numbersIn(row, property)) {
+        const difference = number - mean;
+        mean += difference / ++count;
+        squaredDeviations += difference * (number - mean);
+      }
+      return 0;
+    },
+    result: () => count > 1 ? Math.sqrt(squaredDeviations / (count - 1)) : 0,
+  };
+}
+
+/** Counts the distinct values other than null, or lists the distinct values and items of lists. */
+function distinct(property: Bytes, listsItems: boolean): Accumulator {
   const items = new Map<Bytes, Value>();
   return {
     add(row) {
-      const value = row.get(property) ?? [];
+      const value = row.get(property);
+      if (value === undefined || (!listsItems && operandOf(value) === null)) return 0;
       const { size } = items;
-      for (const item of typeof value === "object" ? value : [value]) {
-        items.set(identityOf(item), item);
+      for (const item of listsItems && isList(value) ? value : [value]) {
+        items.getOrInsert(identityOf(item), item);
       }
       return items.size > size ? MAP_ENTRY_BYTES + bytesOf(value) : 0;
     },
-    result: () => isList ? [...items.values()] : items.size,
+    result: () => listsItems ? [...items.values()] : items.size,
   };
 }
 
@@ -147,9 +180,9 @@ function quantile(property: Bytes, fraction: number): Accumulator {
   const numbers: number[] = [];
   return {
     add(row) {
-      const number = numberIn(row, property);
-      if (!Number.isNaN(number)) numbers.push(number);
-      return bytesOf(number);
+      const added = numbersIn(row, property);
+      for (const number of added) numbers.push(number);
+      return added.length * bytesOf(0);
     },
     finish: (slice) => sortInSlices(numbers, (a, b) => a - b || 0, slice),
     result: () => numbers[Math.max(0, Math.ceil(fraction * numbers.length) - 1)] ?? NaN,
@@ -160,7 +193,7 @@ function firstValue(property: Bytes, by: Bytes | undefined, direction: number): 
   let best: { readonly value: Value; readonly key: Value } | undefined;
   return {
     add(row) {
-      const key = by === undefined ? null : row.get(by) ?? null;
+      const key = by === undefined ? null : operandOf(row.get(by) ?? null);
       const isBetter = best === undefined ||
         key !== null && (best.key === null || direction * compareValues(key, best.key) < 0);
       if (!isBetter) return 0;

@@ -17,6 +17,14 @@ export interface DanglingAlias {
   readonly target: Bytes;
 }
 
+/** The replicated part of a tenant's indexes. */
+export interface SearchDefinitions {
+  readonly indexes: readonly Definition[];
+  readonly aliases: readonly DanglingAlias[];
+}
+
+export const NO_SEARCH_DEFINITIONS: SearchDefinitions = { indexes: [], aliases: [] };
+
 /** The name of the tree with the dangling aliases. It exists only if there are any. */
 const ALIAS_TREE = "aliases";
 /** The work units to read one indexed byte. */
@@ -124,7 +132,8 @@ export class SearchCatalog implements KeyObserver {
     definition = { ...definition, aliases: [...aliases, ...adoptedAliases] };
     const tree = this.#ops!.indexes.create(treeName(definition));
     // A scan starts at the cursor 0. A null cursor means that there is nothing to scan.
-    const progress = { cursor: scans && this.#ops!.size(definition.db) > 0 ? 0 : null };
+    const keyCount = this.#ops!.size(db) + this.#ops!.shards.hiddenCount(db, "keys");
+    const progress = { cursor: scans && keyCount > 0 ? 0 : null };
     this.#setIndexes([...all, SearchIndex.define(this.#ops!, tree, definition, progress)]);
     this.#byPrefix.delete(db);
   }
@@ -148,6 +157,29 @@ export class SearchCatalog implements KeyObserver {
     this.#ops!.indexes.drop(treeName(index.definition));
     this.#close(index);
     this.#setIndexes(this.all.filter((each) => each !== index));
+  }
+
+  /** The indexes and dangling aliases of a tenant. */
+  definitionsOf(tenant: TenantId): SearchDefinitions {
+    const isOwn = ({ db }: { readonly db: number }): boolean => tenantOf(db) === tenant;
+    return {
+      indexes: this.#indexes.map(({ definition }) => definition).filter(isOwn),
+      aliases: this.#danglingAliases.filter(isOwn),
+    };
+  }
+
+  /** Replaces the indexes and dangling aliases of a tenant. An unchanged index keeps its entries. */
+  define(tenant: TenantId, { indexes, aliases }: SearchDefinitions): void {
+    const missing = new Map(indexes.map((each) => [JSON.stringify(each), each]));
+    for (
+      const index of this.#indexes.filter(({ definition }) => tenantOf(definition.db) === tenant)
+    ) {
+      if (!missing.delete(JSON.stringify(index.definition))) this.drop(index);
+    }
+    const otherAliases = this.#danglingAliases.filter(({ db }) => tenantOf(db) !== tenant);
+    if (otherAliases.length < this.#danglingAliases.length) this.setDanglingAliases(otherAliases);
+    for (const definition of missing.values()) this.create(definition, /* scans */ true);
+    if (aliases.length > 0) this.setDanglingAliases([...otherAliases, ...aliases]);
   }
 
   #close(index: SearchIndex): void {

@@ -4,7 +4,13 @@ import { COMPONENT_TYPES } from "../../../storage/vectors/components.ts";
 import { wideNormOf } from "../../../storage/vectors/encoding.ts";
 import { LATITUDE_MAX, LONGITUDE_MAX, scoreOf } from "../../geo/geohash.ts";
 import { parseDouble } from "../../numbers/double.ts";
-import type { Definition, Field, TagField, VectorField } from "./schema.ts";
+import {
+  type Definition,
+  type Field,
+  isSearchedText,
+  type TagField,
+  type VectorField,
+} from "./schema.ts";
 import type { Source } from "./source.ts";
 import { foldCase, wordsOf } from "./text.ts";
 import { typedValues } from "./typed_values.ts";
@@ -20,7 +26,7 @@ export interface Document {
   readonly key: Bytes;
   /** The factor for its scores. */
   readonly score: number;
-  /** The number of words in all texts. */
+  /** The number of searched words, each weighted by `frequencyOf` its field's weight. */
   readonly length: number;
   /** By the number of the field. Fields that were added later may be absent. */
   readonly values: readonly FieldValues[];
@@ -80,7 +86,7 @@ export function extractDocument(
       const words = item === "" && field.flags.includes("INDEXEMPTY")
         ? [""]
         : wordsOf(stringIn(field, item), stopWords);
-      wordCount += words.length;
+      if (isSearchedText(field)) wordCount += words.length * frequencyOf(field.weight);
       return words;
     });
   });
@@ -93,6 +99,11 @@ export function extractDocument(
  */
 export function clampToFinite(number: number): number {
   return Math.max(-Number.MAX_VALUE, Math.min(Number.MAX_VALUE, number)) + 0;
+}
+
+/** How often one word counts in scores. RediSearch rounds a weight down, but not below 1. */
+export function frequencyOf(weight: number): number {
+  return Math.max(1, Math.floor(weight));
 }
 
 /** A tag as its field stores it. */

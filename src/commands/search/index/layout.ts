@@ -84,6 +84,10 @@ function postingStart(term: Bytes): Bytes {
   return escape(term) + "\0";
 }
 
+export function postingName(term: Bytes, id: number): Bytes {
+  return postingStart(term) + idName(id);
+}
+
 /** The term in the name of a posting. */
 export function termOfPosting(name: Bytes): Bytes {
   return name.slice(0, -ID_BYTES - 1).replace(

@@ -66,3 +66,7 @@ export interface Definition {
   readonly flags: readonly string[];
   readonly fields: readonly Field[];
 }
+
+export function isSearchedText(field: Field): field is TextField {
+  return field.type === "TEXT" && !field.flags.includes("NOINDEX");
+}

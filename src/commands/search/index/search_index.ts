@@ -15,6 +15,7 @@ import {
   type Document,
   extractDocument,
   type ExtractedDocument,
+  frequencyOf,
   IndexingError,
 } from "./document.ts";
 import {
@@ -38,7 +39,7 @@ import {
   vectorName,
   VECTORS,
 } from "./layout.ts";
-import type { Definition, Field, VectorField } from "./schema.ts";
+import { type Definition, type Field, isSearchedText, type VectorField } from "./schema.ts";
 import { partlyExpiredSource, type Source, sourceOf } from "./source.ts";
 import { STOP_WORDS } from "./text.ts";
 
@@ -48,8 +49,10 @@ export type IndexedOperations = RedisOperations & { readonly indexes: IndexStore
 /** The totals of an index on this node. They are stored with its entries. */
 export interface IndexingProgress {
   documents: number;
-  /** The number of words in all documents. */
+  /** The sum of `Document.length`. */
   words: number;
+  /** Absent in an index of release 0.9.0 or earlier, whose lengths count each word once. */
+  hasWeightedLengths?: true;
   /** The SCAN cursor of the existing keys that are not indexed yet; null when all are. */
   cursor: number | null;
   /**
@@ -119,6 +122,20 @@ export class SearchIndex {
     this.progress = JSON.parse(progress);
     this.stopWords = new Set(this.definition.stopWords ?? STOP_WORDS);
     this.stem = stemmerOf(this.definition.language);
+    if (!this.progress.hasWeightedLengths) this.#updateLengths();
+  }
+
+  /** Scans the keys again if the weights of the fields change the lengths of the documents. */
+  #updateLengths(): void {
+    const { progress, definition: { fields, flags } } = this;
+    progress.hasWeightedLengths = true;
+    const isWeighted = (field: Field) =>
+      field.type === "TEXT" && (frequencyOf(field.weight) > 1 || !isSearchedText(field));
+    // With SKIPINITIALSCAN, a scan would add keys that the index must not have.
+    if (!fields.some(isWeighted) || flags.includes("SKIPINITIALSCAN")) return;
+    if (!this.isScanning) progress.completeFields = fields.length;
+    progress.cursor = 0;
+    progress.scannedKeys = 0;
   }
 
   /** Writes a definition into a tree, and opens it. `progress` defaults to an empty index's. */
@@ -131,6 +148,7 @@ export class SearchIndex {
     const initialProgress = {
       documents: 0,
       words: 0,
+      hasWeightedLengths: true,
       cursor: 0,
       scannedKeys: 0,
       multiValued: [],
@@ -174,6 +192,11 @@ export class SearchIndex {
     return readDocument(this.tree, id);
   }
 
+  /** Whether a key has a document. */
+  has(key: Bytes): boolean {
+    return readId(this.tree, key) !== NO_ID;
+  }
+
   /** The key of an existing document. It is read without parsing the values. */
   keyOf(id: number): Bytes {
     return readDocumentKey(this.tree, id);
@@ -199,7 +222,8 @@ export class SearchIndex {
   /** Indexes some of the keys that existed before the index. Call `saveProgress` afterwards. */
   scanSome(): void {
     const { progress } = this;
-    const { keys, cursor } = this.ops.scan(this.definition.db, progress.cursor!, KEYS_PER_STEP);
+    const { db } = this.definition;
+    const { keys, cursor } = this.ops.indexes.scan(db, progress.cursor!, KEYS_PER_STEP);
     for (const key of keys) if (this.covers(key)) this.update(key);
     progress.scannedKeys += keys.length;
     progress.cursor = cursor === 0 ? null : cursor;
@@ -213,6 +237,7 @@ export class SearchIndex {
   /** Updates the index entries of a key from its value. Call `saveProgress` afterwards. */
   update(key: Bytes): void {
     const { tree } = this;
+    if (this.ops.indexes.isIncomplete(this.definition.db, key)) return;
     const extracted = this.#extractOrRecordFailure(key);
     const oldId = readId(tree, key);
     const id = extracted === undefined ? NO_ID : this.ops.indexes.idOf(this.definition.db, key);

@@ -80,7 +80,7 @@ export function partlyExpiredSource(
 }
 
 function objectIn(ops: RedisOperations, db: number, key: Bytes): JsonObject | undefined {
-  const record = ops.findWithoutUse(db, key);
+  const record = ops.findStored(db, key);
   if (record?.type !== "string") return undefined;
   if ((record.long ?? record.value).length > STRING_BYTES_MAX) {
     throw new IndexingError(`the string has more than ${STRING_BYTES_MAX} bytes`);

@@ -19,6 +19,15 @@ export function foldCase(text: Bytes): Bytes {
   return isUtf8(text) ? utf8Encode(utf8Decode(text).toLowerCase()) : lowerAscii(text);
 }
 
+/** Unicode's full case folding, which also makes "ss" of "ß", and "σ" of "ς". */
+export function foldForSorting(text: Bytes): Bytes {
+  if (isAscii(text) || !isUtf8(text)) return foldCase(text);
+  // The dotless "ı" has the upper case "I", but is not a form of "i".
+  const folded = utf8Decode(text).toLowerCase()
+    .replace(/[^ -~ı]/gu, (letter) => letter.toUpperCase().toLowerCase());
+  return utf8Encode(folded);
+}
+
 /** The words of a text in lower case, without stop words. */
 export function wordsOf(text: Bytes, stopWords: ReadonlySet<Bytes>): Bytes[] {
   const words: Bytes[] = [];

@@ -8,11 +8,13 @@ import type { Field } from "../index/schema.ts";
 import type { Query } from "./query.ts";
 
 const UNIT_METERS = new Map([["M", 1], ["KM", 1000], ["MI", 1609.34], ["FT", 0.3048]]);
+/** A radius that covers the earth in every unit. */
+const RADIUS_MAX = 1e12;
 
 /** The numbers between two bounds, or equal to a single bound. "(" before a bound excludes it. */
 export function rangeQuery(field: Field, bounds: readonly Bytes[]): Query {
   requireType(field, "NUMERIC");
-  if (bounds.length !== 1 && bounds.length !== 2) {
+  if (bounds.length !== 2 && (bounds.length !== 1 || bounds[0].startsWith("("))) {
     fail(`Syntax error: the range of ${quoteArgument(field.name)} needs two bounds`);
   }
   const [min, max = min] = bounds;
@@ -33,7 +35,7 @@ export function geoQuery(field: Field, values: readonly Bytes[]): Query {
   const args = new Arguments(values);
   const longitude = args.number("the longitude", -LONGITUDE_MAX, LONGITUDE_MAX);
   const latitude = args.number("the latitude", -LATITUDE_MAX, LATITUDE_MAX);
-  const radius = args.number("the radius", 0, 1e12);
+  const radius = Math.min(args.number("the radius", 0), RADIUS_MAX);
   const unitMeters = UNIT_METERS.get(args.keyword("the unit"));
   if (unitMeters === undefined) fail("Invalid GeoFilter unit: use m, km, mi or ft");
   if (!args.isEnd) throw args.unknownArgumentError();

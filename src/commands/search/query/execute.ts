@@ -6,9 +6,9 @@ import { untilIndexed } from "../lookup.ts";
 import { COST, Outdated, type Task, type TaskContext } from "../task.ts";
 import { Candidate } from "./match.ts";
 import { type IdSource, type Plan, planOf } from "./plan.ts";
-import { fieldsOf, type Query, type Selection } from "./query.ts";
+import { fieldsOf, type Query, type Selection, type VectorTerm } from "./query.ts";
 import { scanNearest, type Scanner, scanRange, takeAll, termsIn } from "./scan.ts";
-import { isScored, Scorer, type ScorerName } from "./score.ts";
+import { hasScoredWords, Scorer, type Scoring, WORDS_ONLY } from "./score.ts";
 import { TopItems } from "./top.ts";
 
 /** What a match is sorted by. Null sorts last. */
@@ -18,8 +18,8 @@ export type SortKey = number | Bytes | null;
 export interface SearchRequest<Row> extends Selection {
   readonly offset: number;
   readonly count: number;
-  /** By default, BM25STD. */
-  readonly scorer?: Scorer;
+  /** By default, only words are scored, by BM25STD. With null, all scores are 0. */
+  readonly scorer?: Scorer | null;
   /** By default, matches are sorted by their distance, or else by their score. */
   readonly sort?: {
     readonly isDescending: boolean;
@@ -65,7 +65,7 @@ const DOCUMENT_STEPS = 16;
  */
 const APPROXIMATED_MIN = 1000;
 /** The part of a request that asks for no rows. */
-const NO_PAGE = { offset: 0, count: 0, load: () => null };
+const NO_PAGE = { offset: 0, count: 0, scorer: null, load: () => null };
 
 /**
  * Runs a search in time slices. The result reflects the moment when the search ends, because a
@@ -110,21 +110,22 @@ export function* matchingIds(
   return (yield* search(context, index, { ...selection, ...NO_PAGE }, /* listsAll */ true)).ids!;
 }
 
-/** The scorer for the matches of a query; undefined if all scores are 0. */
+/** The scorer for the matches of a query; null if all scores are 0. */
 export function* scorerOf(
   context: TaskContext,
   index: SearchIndex,
-  { query }: Selection,
-  name: ScorerName,
-): Task<Scorer | undefined> {
-  // Check the default scorer too, because a search without a scorer falls back to it.
-  if (!isScored(query, name) && !isScored(query)) return undefined;
+  { query, nearest }: Selection,
+  scoring: Scoring,
+): Task<Scorer | null> {
+  // In `*=>[KNN …]`, the star is no condition.
+  if (nearest !== undefined && query.kind === "all" && scoring.name !== "DOCSCORE") return null;
   // Wait for the scan first, because a scorer captures the totals of the index.
   yield* untilIndexed(index, fieldsOf(query));
-  if (name !== "BM25STD.NORM") return new Scorer(index, name);
+  const scorer = new Scorer(index, scoring);
+  if (scoring.name !== "BM25STD.NORM") return scorer;
   const load = (_: Candidate, score: number) => score;
-  const { rows } = yield* search(context, index, { query, offset: 0, count: 1, load });
-  return new Scorer(index, name, rows[0]);
+  const { rows } = yield* search(context, index, { query, offset: 0, count: 1, scorer, load });
+  return rows[0] > 0 ? new Scorer(index, scoring, rows[0]) : null;
 }
 
 /**
@@ -139,7 +140,7 @@ class SearchRun<Row> implements Scanner {
   readonly #context: TaskContext;
   readonly #index: SearchIndex;
   readonly #request: SearchRequest<Row>;
-  readonly #scorer: Scorer | undefined;
+  readonly #scorer: Scorer | null;
   /** The best matches so far: the nearest for a KNN query, otherwise the first in reply order. */
   readonly #top: TopItems<Hit<Row>>;
   /** For a KNN query: the nearest matches so far, in the order of the reply. */
@@ -163,7 +164,9 @@ class SearchRun<Row> implements Scanner {
     this.#context = context;
     this.#index = index;
     this.#request = request;
-    this.#scorer = request.scorer ?? (isScored(query) ? new Scorer(index) : undefined);
+    this.#scorer = request.scorer === undefined && hasScoredWords(query)
+      ? new Scorer(index, WORDS_ONLY)
+      : request.scorer ?? null;
     this.#top = nearest === undefined
       ? new TopItems(count === 0 ? 0 : offset + count, spare, this.#compareForReply)
       : new TopItems<Hit<Row>>(nearest.count, spare, byDistance);
@@ -201,7 +204,7 @@ class SearchRun<Row> implements Scanner {
     const candidate = new Candidate(this.#index, id);
     // A changed document is examined at the end.
     if (isStale && this.#changedIds.has(id)) return;
-    const isRanked = sort !== undefined || nearest !== undefined || this.#scorer !== undefined;
+    const isRanked = sort !== undefined || nearest !== undefined || this.#scorer !== null;
     const readsDocument = isRanked || !this.#isExact || !context.seesAllKeys;
     if (readsDocument) this.#unreportedSteps += DOCUMENT_STEPS;
     if (!this.#isExact && !candidate.exists) return;
@@ -271,7 +274,7 @@ class SearchRun<Row> implements Scanner {
   /** Answers in logarithmic time if the matches are many entries of one range and need no order. */
   *#pageOfRange(plan: Plan): Task<SearchResult<Row> | undefined> {
     const { query, nearest, sort, offset, count, load } = this.#request;
-    const isUnordered = nearest === undefined && sort === undefined && this.#scorer === undefined;
+    const isUnordered = nearest === undefined && sort === undefined && this.#scorer === null;
     if (!isUnordered || !this.#context.seesAllKeys || count > VISITED_MAX) return undefined;
     const rows = new Map<number, Row>();
     while (plan.isCounted && plan.size > VISITED_MAX) {
@@ -308,7 +311,7 @@ class SearchRun<Row> implements Scanner {
         vectors: vectorRange(VECTORS, field),
         codes: isApproximate ? vectorRange(CODES, field) : undefined,
         count,
-        distanceMax: () => this.#top.bound?.distance ?? Infinity,
+        distanceMax: () => scannedDistance(nearest, this.#top.bound?.distance ?? Infinity),
       });
     }
     this.#isExact = isExact;
@@ -319,7 +322,8 @@ class SearchRun<Row> implements Scanner {
     if ("near" in source) {
       const { field, probe, radius } = source.near;
       const scan = { probe, vectors: vectorRange(VECTORS, field), codes: undefined, count: 0 };
-      return yield* scanNearest(this, { ...scan, distanceMax: () => radius });
+      const distanceMax = scannedDistance(source.near, radius);
+      return yield* scanNearest(this, { ...scan, distanceMax: () => distanceMax });
     }
     const { range, test } = source;
     if (test === undefined) return yield* scanRange(this, range);
@@ -328,6 +332,11 @@ class SearchRun<Row> implements Scanner {
       if (this.shouldYield(COST.medium)) yield* this.pause();
     }
   }
+}
+
+/** How far a scan of the stored vectors must reach to find all matches within a distance. */
+function scannedDistance({ doubleProbe }: VectorTerm, distance: number): number {
+  return doubleProbe?.withMargin(distance) ?? distance;
 }
 
 function byDistance(a: Hit<unknown>, b: Hit<unknown>): number {

@@ -5,7 +5,7 @@ import { positionOf } from "../../geo/geohash.ts";
 import { quoteArgument } from "../arguments.ts";
 import type { Document } from "../index/document.ts";
 import { vectorName, VECTORS } from "../index/layout.ts";
-import type { TextField } from "../index/schema.ts";
+import { isSearchedText, type TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { selectsTerm } from "./patterns.ts";
 import type { PhraseQuery, Query, VectorTerm, WordQuery } from "./query.ts";
@@ -14,8 +14,8 @@ import type { PhraseQuery, Query, VectorTerm, WordQuery } from "./query.ts";
 const PASSES_MAX = 4;
 /** The limit for the work on one document, because matching a document cannot yield. */
 const COMPARISONS_MAX = 2_000_000;
-/** The gap in word positions between two texts of one field, as in RediSearch. */
-const TEXT_GAP = 100;
+/** The word positions that are left out between two texts of one field, as in RediSearch. */
+const TEXT_GAP = 99;
 
 /**
  * A document that may match a query. This class evaluates queries against the stored document,
@@ -28,6 +28,7 @@ export class Candidate {
   #comparisons = 0;
   #document: Document | undefined;
   #key: Bytes | undefined;
+  #wordCount: number | undefined;
   /** The words of some fields by their stems. */
   #wordsByStem: Map<TextField, Map<Bytes, Bytes[]>> | undefined;
 
@@ -60,10 +61,15 @@ export class Candidate {
   /**
    * The distance from the query vector to the document's nearest vector; Infinity if it has none.
    */
-  distance({ field, probe }: VectorTerm): number {
+  distance({ field, probe, doubleProbe }: VectorTerm): number {
     const { tree, progress } = this.index;
     let least = Infinity;
     if (this.#document !== undefined && !this.#document.values[field.number]?.length) return least;
+    if (doubleProbe !== undefined && this.document.values[field.number]?.length) {
+      const vectors = this.index.source(this.key)!.valuesAt(field.identifier);
+      return vectors.filter((vector) => vector !== null)
+        .reduce((min: number, vector) => Math.min(min, doubleProbe.distance(vector)), least);
+    }
     for (let at = 0; tree.seek(VECTORS, field.number, vectorName(this.id, at)); at++) {
       least = Math.min(least, probe.distance(tree.cursor.leaf, tree.cursor.index));
       if (!progress.multiValued.includes(field.number)) break;
@@ -76,13 +82,18 @@ export class Candidate {
    * others. The caller must test each word with `matchesWord`.
    */
   wordsFor({ pattern }: WordQuery, field: TextField): readonly (readonly Bytes[])[] {
-    const prefersLinearPass = this.#comparisons < PASSES_MAX * this.document.length;
+    const prefersLinearPass = this.#comparisons < PASSES_MAX * this.#countWords();
     if (prefersLinearPass || pattern.kind === "expanded") return this.#texts(field);
     const { stem } = this.index;
     const byStem = this.#byStem(field);
     const stems = new Set([stem(pattern.term)]);
     if (pattern.kind === "stemmed") stems.add(pattern.stem).add(stem(pattern.stem));
     return Array.from(stems, (each) => byStem.get(each) ?? []);
+  }
+
+  #countWords(): number {
+    return this.#wordCount ??= this.index.definition.fields.filter(isSearchedText)
+      .flatMap((field) => this.#texts(field)).reduce((sum, { length }) => sum + length, 0);
   }
 
   /** The words of each text in a field. */
@@ -163,7 +174,7 @@ export class Candidate {
   someWord(test: (field: TextField, word: Bytes, at: number, start: number) => boolean): boolean {
     let at = 0;
     for (const field of this.index.definition.fields) {
-      if (field.type !== "TEXT" || field.flags.includes("NOINDEX")) continue;
+      if (!isSearchedText(field)) continue;
       let gap = 0;
       for (const words of this.#texts(field)) {
         at += gap;

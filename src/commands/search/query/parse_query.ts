@@ -8,10 +8,17 @@ import { fail } from "../../command_error.ts";
 import { parseDouble } from "../../numbers/double.ts";
 import { quoteArgument, unsupported } from "../arguments.ts";
 import { normalizeTag } from "../index/document.ts";
-import type { Field, TagField, TextField, VectorField } from "../index/schema.ts";
+import {
+  type Field,
+  isSearchedText,
+  type TagField,
+  type TextField,
+  type VectorField,
+} from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { firstStopWord, foldCase, wordsOf } from "../index/text.ts";
 import { comparisonQuery, geoQuery, rangeQuery } from "./conditions.ts";
+import { DoubleProbe } from "./double_probe.ts";
 import {
   affixPattern,
   fuzzyPattern,
@@ -30,7 +37,7 @@ import {
   type VectorTerm,
   type WordQuery,
 } from "./query.ts";
-import { QueryReader, QUOTED } from "./query_reader.ts";
+import { ESCAPED, QueryReader, QUOTED } from "./query_reader.ts";
 
 /**
  * How tightly the operators of a dialect bind. The operand of an operator extends over each
@@ -110,7 +117,7 @@ export const TERMS_MAX = 4096;
 /** Shorter prefixes, suffixes and infixes match nothing, as in RediSearch. */
 const AFFIX_LENGTH_MIN = 2;
 
-const WORD = /(?:[\w\x80-\xff]|\\[^])+/y;
+const WORD = new RegExp(String.raw`(?:[\w\x80-\xff]|${ESCAPED.source})+`, "y");
 /** A word without a wildcard, or a parameter. */
 const PLAIN_WORD = /(?!w'|ismissing\s*\()\$?(?:[\w\x80-\xff]|\\[^])+(?![\w\x80-\xff\\*])/y;
 const NUMBER_WORD = /\d+\.\d+(?![\w\x80-\xff])/y;
@@ -120,6 +127,8 @@ const FIELD_NAME = /(?:[\w\x80-\xff.]|\\[^])+/y;
 /** In a tag, only a few characters must be escaped. Trailing spaces are not part of the tag. */
 const TAG_TEXT = /(?:[^\\|{}*"]|\\[^])*(?:[^\\|{}*"\t-\r ]|\\[^])/y;
 const VALUE = /[^\t-\r ,;[\]{}|)]+/y;
+/** A value after "(" or a sign, which spaces may follow. */
+const SPACED_VALUE = new RegExp(`[(+-][(+\\s-]*${VALUE.source}`, "y");
 const KEYWORD = /[A-Za-z_]+/y;
 /** The numeric options that tune RediSearch's vector search: see `withVectorOption`. */
 const VECTOR_TUNING = [
@@ -279,11 +288,11 @@ class QueryParser {
 
   /** Parses a value. A parameter may follow "(" or a sign. */
   #value(): Bytes {
-    const text = this.#reader.match(/\(\s*[^\t-\r ,;[\]{}|)]+/y) ?? this.#reader.require(VALUE);
+    const text = this.#reader.match(SPACED_VALUE) ?? this.#reader.require(VALUE);
     const [, prefix, name] = /^([(\s+-]*)\$(\w+)$/.exec(text) ?? [];
     const value = name === undefined ? text : prefix + this.#parameter(name);
-    // Remove the spaces after "(", and merge two signs into one, as in "-$x" with a negative x.
-    return value.replace(/^\(\s+/, "(").replace(
+    // Remove these spaces, and merge two signs into one, as in "-$x" with a negative x.
+    return value.replace(/^[(+-][(+\s-]*/, (start) => start.replace(/\s/g, "")).replace(
       /^(\(?)([+-])([+-])/,
       (_, bracket, a, b) => bracket + (a === b ? "" : "-"),
     );
@@ -325,8 +334,7 @@ class QueryParser {
     const isOpenLeft = reader.accept("*");
     const quoted = reader.match(QUOTED);
     const text = quoted ?? reader.require(TAG_TEXT);
-    const value = quoted === undefined ? this.#paramOf(text) : undefined;
-    const unescaped = value === undefined ? withoutEscapes(text) : unescapeValue(value);
+    const unescaped = quoted === undefined ? this.#unquotedTag(text) : unescapeValue(quoted);
     const tag = normalizeTag(field, unescaped);
     const isOpenRight = reader.accept("*");
     if (!isOpenLeft && !isOpenRight) {
@@ -334,6 +342,14 @@ class QueryParser {
     }
     if (tag.length < AFFIX_LENGTH_MIN) return [];
     return [expand(tag, (each) => affixPattern(each, isOpenLeft, isOpenRight))];
+  }
+
+  /** Removes the escapes of a tag, and replaces each word that names a parameter by its value. */
+  #unquotedTag(text: Bytes): Bytes {
+    return text.replace(/(?:[^\\ ]|\\[^])+/g, (word) => {
+      const value = this.#paramOf(word);
+      return value === undefined ? withoutEscapes(word) : unescapeValue(value);
+    });
   }
 
   /** The value of the parameter that a text names; undefined if it names none. */
@@ -407,9 +423,9 @@ class QueryParser {
   #vectorRange(field: VectorField): Query {
     this.#reader.require(/VECTOR_RANGE\b/iy);
     const radius = numberIn("VECTOR_RANGE", this.#value());
-    const probe = this.#probe(field);
+    const term = this.#vectorTerm(field);
     this.#reader.expect("]");
-    return { kind: "near", field, probe, radius, as: undefined };
+    return { kind: "near", ...term, radius };
   }
 
   /** `[KNN count @field $vector [option value …]]` */
@@ -420,7 +436,7 @@ class QueryParser {
     checkNearestCount(count, this.#options.resultsMax);
     reader.expect("@");
     const field = this.#index.vectorField(withoutEscapes(reader.require(FIELD_NAME)));
-    let term: VectorTerm = { field, probe: this.#probe(field), as: `__${field.name}_score` };
+    let term: VectorTerm = { ...this.#vectorTerm(field), as: `__${field.name}_score` };
     while (!reader.accept("]")) {
       const name = reader.require(KEYWORD).toLowerCase();
       const value = withoutEscapes(this.#value());
@@ -430,8 +446,8 @@ class QueryParser {
     return { ...term, count };
   }
 
-  #probe(field: VectorField): Probe {
-    return probeOf(field, this.#parameter(this.#reader.require(PARAMETER)));
+  #vectorTerm(field: VectorField): VectorTerm {
+    return vectorTermOf(field, this.#parameter(this.#reader.require(PARAMETER)));
   }
 }
 
@@ -444,7 +460,8 @@ export function checkNearestCount(count: number, resultsMax: number): void {
 }
 
 /** Reads the vector of a query. Throws CommandError. */
-export function probeOf({ dimensions, metric, components }: VectorField, blob: Bytes): Probe {
+export function vectorTermOf(field: VectorField, blob: Bytes): VectorTerm {
+  const { dimensions, metric, components } = field;
   const { bytes, decode } = COMPONENT_TYPES[components ?? "FLOAT32"];
   if (blob.length !== bytes * dimensions) {
     fail(
@@ -454,16 +471,13 @@ export function probeOf({ dimensions, metric, components }: VectorField, blob: B
   }
   const vector = decode(blob);
   if (!Number.isFinite(wideNormOf(vector))) fail("The query vector must be finite");
-  return new Probe(vector, metric);
+  const doubleProbe = components === "FLOAT64" ? new DoubleProbe(blob, metric) : undefined;
+  return { field, probe: new Probe(vector, metric), doubleProbe, as: undefined };
 }
 
-/** In a parameter, a backslash escapes only punctuation and spaces. */
+/** In a parameter or a quoted tag, a backslash escapes only punctuation and spaces. */
 function unescapeValue(value: Bytes): Bytes {
-  return value.replace(/\\([\t-\r -/:-@[-`{-~])/g, "$1");
-}
-
-function isSearchedText(field: Field): field is TextField {
-  return field.type === "TEXT" && !field.flags.includes("NOINDEX");
+  return value.replace(new RegExp(ESCAPED, "g"), (escaped) => escaped[1]);
 }
 
 function joinedParts(kind: "and" | "or", parts: readonly (Query | undefined)[]): Query | undefined {

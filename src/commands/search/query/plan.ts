@@ -108,7 +108,7 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
       return scanPlan(ranges, { isExact: false });
     }
     case "near":
-      return scanPlan([{ near: query }]);
+      return scanPlan([{ near: query }], { isExact: query.doubleProbe === undefined });
   }
 }
 

@@ -2,6 +2,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import type { Probe } from "../../../storage/vectors/probe.ts";
 import type { Shape } from "../../geo/geohash.ts";
 import type { Field, TagField, TextField, VectorField } from "../index/schema.ts";
+import type { DoubleProbe } from "./double_probe.ts";
 
 /** Selects tags or words. */
 export type TermPattern =
@@ -34,6 +35,8 @@ export interface PhraseQuery {
 export interface VectorTerm {
   readonly field: VectorField;
   readonly probe: Probe;
+  /** The same vector in double precision, for a FLOAT64 field. */
+  readonly doubleProbe?: DoubleProbe;
   readonly as: Bytes | undefined;
 }
 

@@ -3,11 +3,16 @@ import { CommandError } from "../../command_error.ts";
 import { quoted } from "../../help.ts";
 import { withoutCode } from "../arguments.ts";
 
+/** A backslash and the punctuation or space that it escapes. Any other backslash is a separator. */
+export const ESCAPED = /\\[\t-\r -/:-@[-`{-~]/;
 const SPACES = /[\t-\r ]*/y;
 const SPACES_AND_QUOTES = /[\t-\r ']*/y;
 /** Characters that only separate words. This includes a single quote that is never closed. */
-const SEPARATORS =
-  /(?:[^!-~\x80-\xff]|[.,/!?#&^`+<>]|=(?!>)|[@$](?![\w\x80-\xff\\])|'(?![^']*')|\\$)*/y;
+const SEPARATORS = new RegExp(
+  String.raw`(?:[^!-~\x80-\xff]|[.,/!?#&^\x60+<>]|=(?!>)|[@$](?![\w\x80-\xff\\])|'(?![^']*')` +
+    String.raw`|(?!${ESCAPED.source})\\)*`,
+  "y",
+);
 /** A syntax error quotes this much of the text that follows. */
 const NEAR_BYTES = 32;
 /** The text in double or single quotes. */

@@ -14,11 +14,11 @@ import {
   Operand,
 } from "./aggregator.ts";
 import { GROUPINGS } from "./buckets.ts";
-import { parseFilter } from "./filter.ts";
 import { JsonMembers, parseArgument } from "./json_arguments.ts";
 import { METRICS } from "./metrics.ts";
 import { readIndexOr } from "./read.ts";
 import { Regexes } from "./regex.ts";
+import { parseRetriever } from "./retrievers.ts";
 
 const AGGREGATIONS_MAX = 64;
 
@@ -35,7 +35,7 @@ export function searchAggregate(
   return readIndexOr(null, local, argv[1], function* (taskContext, index) {
     const regexes = new Regexes(taskContext);
     const { context } = regexes;
-    const { query } = parseFilter(index, regexes, argv[2]);
+    const { query } = parseRetriever(index, regexes, argv[2]).filter;
     const state = { index, regexes, aggregationCount: 0, bucketCount: 0 };
     const aggregations = parseAggregations(
       state,

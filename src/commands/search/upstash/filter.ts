@@ -11,7 +11,7 @@ import { typedNumber } from "../index/typed_values.ts";
 import { nextDouble } from "../query/conditions.ts";
 import { TERMS_MAX } from "../query/parse_query.ts";
 import { ALL, joinQueries, NOTHING, partsOf, type Query } from "../query/query.ts";
-import { JsonMembers, parseArgument } from "./json_arguments.ts";
+import { JsonMembers } from "./json_arguments.ts";
 import type { Regexes } from "./regex.ts";
 import { ALL_TYPES, fieldFor, NUMBER_TYPES, typeOf } from "./schema.ts";
 import {
@@ -34,19 +34,21 @@ export interface Filter {
 /** A bound of a range. */
 type Bound = readonly [operator: Bytes, value: JsonValue];
 
-/** Throws CommandError. */
-export function parseFilter(index: SearchIndex, regexes: Regexes, text: Bytes): Filter {
+/** Returns a function that parses the filters of one command. It throws CommandError. */
+export function filterParser(index: SearchIndex, regexes: Regexes): (value: JsonValue) => Filter {
   let termCount = 0;
   const countTerms = (addedTerms: number) => {
     termCount += addedTerms;
     if (termCount <= TERMS_MAX) return;
     fail(`The filter has more than ${TERMS_MAX} terms`);
   };
-  const query = filterOf({ index, regexes, countTerms }, parseArgument("The filter", text));
-  // A part with words must stay inside "constant", because the search would score the words.
-  const isConstant = query.kind === "constant" &&
-    ![...partsOf(query)].some(({ kind }) => kind === "word");
-  return isConstant ? { query: query.part, score: query.weight } : { query, score: undefined };
+  return (value) => {
+    const query = filterOf({ index, regexes, countTerms }, value);
+    // A part with words must stay inside "constant", because the search would score the words.
+    const isConstant = query.kind === "constant" &&
+      ![...partsOf(query)].some(({ kind }) => kind === "word");
+    return isConstant ? { query: query.part, score: query.weight } : { query, score: undefined };
+  };
 }
 
 function filterOf(context: FilterContext, value: JsonValue): Query {

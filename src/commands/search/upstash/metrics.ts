@@ -3,7 +3,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { MapReply, type Reply } from "../../../resp/reply.ts";
 import { numberOf } from "../../../storage/json/value.ts";
-import { type Accumulator, parseReducer } from "../aggregate/reducers.ts";
+import { type Accumulator, parseReducer, summing } from "../aggregate/reducers.ts";
 import type { Row } from "../aggregate/values.ts";
 import { Arguments } from "../arguments.ts";
 import { sortInSlices } from "../sliced.ts";
@@ -25,11 +25,11 @@ function reducer(name: string, property: Bytes): () => Accumulator {
 
 const REDUCERS = {
   count: reducer("COUNT", "number"),
-  sum: reducer("SUM", "number"),
+  sum: summing("number", 0),
   min: reducer("MIN", "number"),
   max: reducer("MAX", "number"),
   deviation: reducer("STDDEV", "number"),
-  squares: reducer("SUM", "square"),
+  squares: summing("square", 0),
   distinct: reducer("COUNT_DISTINCT", "text"),
 };
 

@@ -17,10 +17,11 @@ import type { Candidate } from "../query/match.ts";
 import { RESULTS_MAX } from "../query/parse_query.ts";
 import { selectsTerm } from "../query/patterns.ts";
 import { partsOf, type Query } from "../query/query.ts";
-import type { TaskContext } from "../task.ts";
-import { type Filter, parseFilter } from "./filter.ts";
+import type { Task, TaskContext } from "../task.ts";
+import type { Filter } from "./filter.ts";
 import { numberReply, readIndexOr } from "./read.ts";
 import { Regexes } from "./regex.ts";
+import { type Fusion, parseRetriever } from "./retrievers.ts";
 import { fieldFor, identifierOf, NUMBER_TYPES, SCALAR_TYPES } from "./schema.ts";
 
 const LIMIT_MAX = 1000;
@@ -67,25 +68,67 @@ export function searchQuery(local: LocalContext, argv: readonly Bytes[]): Reply 
   return readIndexOr(null, local, argv[1], function* (taskContext, index) {
     const regexes = new Regexes(taskContext);
     const { context } = regexes;
-    const filter = parseFilter(index, regexes, argv[2]);
-    const { sort, scoreOf } = rankingOf(index, filter, options);
+    const { filter, fusion } = parseRetriever(index, regexes, argv[2]);
     const contentOf = contentReader(context, index, filter.query, options);
-    const load = (candidate: Candidate, relevance: number): Reply => {
-      const { key } = candidate;
+    const replyOf = (key: Bytes, score: number, content: Reply | undefined): Reply =>
+      content === undefined ? [key, numberReply(score)] : [key, numberReply(score), content];
+    const read = (key: Bytes): Reply | undefined => {
       context.hold(key.length + ITEM_BYTES);
-      const score = numberReply(scoreOf(candidate, relevance));
-      return options.hasContent ? [key, score, contentOf(key)] : [key, score];
+      return options.hasContent ? contentOf(key) : undefined;
     };
+    if (fusion !== undefined) {
+      const matches = yield* fuse(context, index, fusion, options, read);
+      return matches.map(({ key, score, content }) => replyOf(key, score, content));
+    }
+    const { sort, scoreOf } = rankingOf(index, filter, options);
+    const load = (candidate: Candidate, relevance: number): Reply =>
+      replyOf(candidate.key, scoreOf(candidate, relevance), read(candidate.key));
     const { offset, count } = options;
     return (yield* search(context, index, { query: filter.query, offset, count, sort, load })).rows;
   });
+}
+
+interface FusedMatch {
+  readonly key: Bytes;
+  readonly content: Reply | undefined;
+  score: number;
+}
+
+/**
+ * Returns a page of the merged matches. Each part adds `weight / (rankConstant + rank)` to the
+ * score of its matches. `read` returns the content of a match while it still matches its part.
+ */
+function* fuse(
+  context: TaskContext,
+  index: SearchIndex,
+  { parts, rankConstant, window }: Fusion,
+  options: QueryOptions,
+  read: (key: Bytes) => Reply | undefined,
+): Task<FusedMatch[]> {
+  const { offset, count, orderBy } = options;
+  if (orderBy !== undefined) fail("ORDERBY cannot be combined with $rrf");
+  if (window === undefined && offset > 0) fail("With $rrf, OFFSET needs a 'window'");
+  window ??= count;
+  if (count > window) fail("LIMIT must not be larger than the 'window' of $rrf");
+  const matches = new Map<Bytes, FusedMatch>();
+  const load = ({ key }: Candidate): FusedMatch => ({ key, content: read(key), score: 0 });
+  for (const { filter, weight } of parts) {
+    const { sort } = rankingOf(index, filter, options);
+    const request = { query: filter.query, offset: 0, count: window, sort, load };
+    const { rows } = yield* search(context, index, request);
+    for (const [at, match] of rows.entries()) {
+      matches.getOrInsert(match.key, match).score += weight / (rankConstant + at + 1);
+    }
+  }
+  return [...matches.values()].sort((a, b) => b.score - a.score)
+    .slice(offset, Math.min(window, offset + count));
 }
 
 /** SEARCH.COUNT index filter */
 export function searchCount(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   return readIndexOr(/* missing */ -1, local, argv[1], function* (context, index) {
     const regexes = new Regexes(context);
-    const { query } = parseFilter(index, regexes, argv[2]);
+    const { query } = parseRetriever(index, regexes, argv[2]).filter;
     return yield* countMatches(regexes.context, index, query);
   });
 }

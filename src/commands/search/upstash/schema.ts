@@ -54,6 +54,7 @@ function parseFields(schema: readonly Bytes[], on: Definition["on"]): Field[] {
   for (let at = 0; at < schema.length;) {
     const name = schema[at++];
     const typeName = schema[at++] ?? "";
+    if (typeName.toUpperCase() === "HYBRID") throw unsupported("The field type HYBRID");
     const valueType = ALL_TYPES.find((type) => type === typeName.toUpperCase());
     if (valueType === undefined) {
       fail(`The field ${quoteArgument(name)} needs a type: ${ALL_TYPES.join(", ")}`);

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
-import { keySlot } from "../../../base/slots.ts";
 import { mayReadAllKeys, mayReadKey } from "../../../commands/acl/check.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import { CommandError } from "../../../commands/command_error.ts";
@@ -64,7 +63,7 @@ interface RunningRead {
   readonly timeoutMs: number;
   readonly deadlineMs: number;
   readonly resolve: (reply: Reply) => void;
-  readonly wasSharded: boolean;
+  readonly wasSpread: boolean;
   task: Task<Reply> | undefined;
   /** The identity of the database when the task began. */
   database?: object;
@@ -137,7 +136,7 @@ export class LongReads implements SearchView {
   async #runInSlices(session: Session, read: LongRead): Promise<Reply> {
     const { clock, submit, requestTimeoutMs } = this.#options;
     const startMs = clock.monotonicMs();
-    const wasSharded = this.#options.ops.shards.isSharded;
+    const wasSpread = this.#options.ops.shards.isSpread(session.tenantId);
     const inner = new InnerSession(submit, session.db, startMs);
     inner.consistency = session.consistency;
     const [readPointReply] = await inner.run([[readPoint(read), ["dbsize"]]]);
@@ -151,7 +150,7 @@ export class LongReads implements SearchView {
         timeoutMs,
         deadlineMs,
         resolve,
-        wasSharded,
+        wasSpread,
         task: undefined,
         heldBytes: 0,
       });
@@ -204,10 +203,11 @@ export class LongReads implements SearchView {
     }
     const { ops } = this.#options;
     const { key } = running.read;
-    if (ops.shards.isSharded) {
-      if (key === undefined && !running.wasSharded) return NOW_SHARDED;
-      if (key !== undefined && !ops.shards.owns(keySlot(key))) return new Moved(keySlot(key));
-    }
+    const { shards } = ops;
+    const { tenantId, db } = running.session;
+    if (key === undefined && shards.isSpread(tenantId)) {
+      if (!running.wasSpread) return NOW_SPREAD;
+    } else if (!shards.ownsKey(db, key ?? "")) return new Moved(shards.slotOf(db, key ?? ""));
     try {
       // FLUSHDB, SWAPDB or a snapshot invalidates everything that the task holds.
       const database = ops.identity(running.session.db);
@@ -269,7 +269,7 @@ export class LongReads implements SearchView {
     const { db, restriction: user } = running.session;
     // Expired keys may still exist, because each entry deletes only a limited number of them.
     const hasExpiredKeys =
-      ops.nextExpiryMs() <= expiredThroughMs(ops.applied.version, nowMs ?? ops.applied.logTimeMs);
+      ops.nextExpiryMs(db) <= expiredThroughMs(ops.applied.version, nowMs ?? ops.applied.logTimeMs);
     return {
       ops,
       db,
@@ -306,7 +306,7 @@ const BUSY = new ErrorReply(
   "TRYAGAIN the searches that run together have used up 'command-memory-limit'",
 );
 
-const NOW_SHARDED = new ErrorReply("TRYAGAIN the cluster has become a shard during the query");
+const NOW_SPREAD = new ErrorReply("TRYAGAIN the tenant was spread over shards during the query");
 
 const TOO_MUCH_WORK =
   `The searches of a transaction may take ${TRANSACTION_STEPS_MAX} steps of work: narrow ` +
@@ -329,13 +329,13 @@ function timeoutError(timeoutMs: number, remedy = SEARCH_REMEDY): ErrorReply {
  */
 function readPoint(read: LongRead): DataCommand {
   const run = (context: DataContext) => {
-    const { ops } = context;
+    const { ops, db } = context;
     const throughMs = expiredThroughMs(context.version, context.nowMs);
-    if (ops.nextExpiryMs() > throughMs) return OK;
-    const due = ops.expired(throughMs, DUE_KEYS_MAX);
+    if (ops.nextExpiryMs(db) > throughMs) return OK;
+    const due = ops.expired(throughMs, DUE_KEYS_MAX, db);
     // If the list is cut off, a covered key may be among the rest.
     context.dueSeen = isGroupFull(due, DUE_KEYS_MAX) ||
-      due.some(({ db, key }) => db === context.db && read.covers(key));
+      due.some(({ key }) => read.covers(key));
     return OK;
   };
   return { name: "dbsize", arity: 1, path: "read", isStep: true, run };
