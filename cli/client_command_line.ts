@@ -1,6 +1,8 @@
 import { utf8Decode } from "../src/base/bytes.ts";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import process from "node:process";
+import { isWildcard } from "../src/base/wildcard.ts";
 import { hostPort } from "../src/runtime/addresses.ts";
 import {
   type Environment,
@@ -10,7 +12,7 @@ import {
   type SettingSources,
 } from "./flags.ts";
 import { parseTokens } from "./parse_tokens.ts";
-import { clientHost } from "./peer_address.ts";
+import { clientHost, hostOf } from "./peer_address.ts";
 import type { ServeSettings } from "./serve/flags.ts";
 
 type NodeSettings = ServeSettings & { readonly unixsocket?: string };
@@ -68,7 +70,12 @@ async function nodeSettings(
     environment: Object.fromEntries(variables),
     readFile: readFileSync,
   });
-  return { ...settings, host: boundAddresses(settings.host).main };
+  const { main } = boundAddresses(settings.host);
+  const { advertise } = settings;
+  // A wildcard means this machine. But a folder of `balsa init` is also on its operator's machine.
+  const usesAdvertised = file !== undefined && advertise && isWildcard(main) &&
+    existsSync(join(dirname(file), (await import("./certs/cluster_folder.ts")).INSTALL_FILE));
+  return { ...settings, host: usesAdvertised ? hostOf(advertise) : main };
 }
 
 function usesSocket(node: NodeSettings, given: GivenFlags): boolean {

@@ -10,6 +10,7 @@ import {
   reportFailure,
 } from "./admin/cluster_client.ts";
 import { CONNECTION_HELP, VERIFY_FLAGS } from "./admin/flags.ts";
+import { identifyAsTool } from "./client/shards/topology.ts";
 import { Progress } from "./data/progress.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { keepOwner } from "./keep_owner.ts";
@@ -77,13 +78,13 @@ function describe(verification: Verification): VerifyOutcome {
 /** Starts a verification and polls for its result. Reconnects if the node restarts meanwhile. */
 async function verifyCluster(address: ServerAddress): Promise<Verification> {
   const progress = new Progress({ isLogged: true });
-  let client: ClusterClient | undefined = await ClusterClient.connect(address);
+  let client: ClusterClient | undefined = await connectToShard(address);
   try {
     const index = Number(await client.call("RAFT.CLUSTER", "VERIFY"));
     for (let lastSeenMs = performance.now(); performance.now() - lastSeenMs < ABSENCE_TIMEOUT_MS;) {
       await sleep(POLL_MS);
       try {
-        client ??= await ClusterClient.connect(address);
+        client ??= await connectToShard(address);
         const { verification, verifying } = await client.status();
         if (verification !== undefined && verification.index >= index) return verification;
         if (verifying === undefined) continue;
@@ -102,6 +103,13 @@ async function verifyCluster(address: ServerAddress): Promise<Verification> {
     progress.clear();
     client?.close();
   }
+}
+
+/** Behind a proxy, the connection stays at the shard of its port. */
+async function connectToShard(address: ServerAddress): Promise<ClusterClient> {
+  const client = await ClusterClient.connect(address);
+  await identifyAsTool(client.connection);
+  return client;
 }
 
 /** Verifies the directory of a stopped node. Returns the exit code. */

@@ -19,6 +19,7 @@ export const DEFAULT_USER_NAME = "default";
 export const DATABASE_COUNT = 16;
 export const DATABASES_MAX = 16_384;
 export const TENANTS_MAX = 5000;
+export const SHARDS_MAX = 256;
 /** One tenant may use this share of the memory for function libraries and for idempotency keys. */
 export const TENANT_SHARE = 1 / 8;
 
@@ -96,6 +97,8 @@ export const REQUEST_TIMEOUT_MS = 10_000;
  * that is longer.
  */
 export const UNREACHABLE_MS = 1000;
+/** A stall of this length is logged. It is shorter than the election timeout. */
+export const LOGGED_STALL_MS = 250;
 /** An iteration of the event loop, or a pause of the process, of this length is a stall. */
 export const STALL_MS = 1000;
 /**

@@ -311,4 +311,18 @@ export const SINCE = {
   deliveryNotices: 14,
   /** A string of 8 KiB or more is stored in parts once a part of it is changed. */
   patchedStrings: 14,
+  /** The `avg` of a time series is finite even if the sum of its bucket is not. */
+  largeAverages: 14,
+  /** CF.INSERT stops at the first item that does not fit into 1,024 sub-filters. */
+  fullCuckooFilters: 14,
+  /** MEMORY USAGE counts all elements of a collection, instead of the first SAMPLES. */
+  unsampledMemoryUsage: 14,
+  /** The path of a JSON write may ask for inner values first, as clients over HTTP expect. */
+  deepestFirstWrites: 14,
+  /** CLUSTERSCAN, and Valkey's names for subcommands of SENTINEL, which ACL rules may name. */
+  valkeyDiscovery: 14,
+  /** Each tenant can replicate from a Redis server, and has its own stream for Redis replicas. */
+  tenantReplication: 14,
+  /** Each tenant has slots of its own, and lives wholly on one shard until it is spread. */
+  wholeTenants: 14,
 } as const;

@@ -1,5 +1,8 @@
 import { type Bytes, toBuffer } from "../../src/base/bytes.ts";
 import { sizeText } from "../../src/base/size_text.ts";
+import type { SlotRange } from "../../src/base/slots.ts";
+import type { ShardsStatus } from "../../src/commands/shards_view.ts";
+import { hashSlotsIn, isSpreadBlock } from "../../src/base/placement.ts";
 import { EncryptedOutput } from "../../src/node/backups/backup_file.ts";
 import { SHARDS_MAGIC } from "../../src/node/backups/copy_file.ts";
 import type { RespClient } from "../client/resp_client.ts";
@@ -9,16 +12,23 @@ import { type SaveSettings, saveToFile } from "../data/save_to_file.ts";
 import type { Output } from "../data/write_whole.ts";
 import type { Settings } from "../flags.ts";
 import { readKeys } from "../serve/backup_config.ts";
-import { readEachShard } from "../client/shards/each_shard.ts";
+import { readEachShard, shardJson } from "../client/shards/each_shard.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
+import { allSlotsOf } from "../shards/tenant_plan.ts";
 import { BACKUP_FLAGS } from "./flags.ts";
-import { acceptShards, awaitWrites, copyChunks, copyRefusal } from "../data/read_copy.ts";
+import {
+  acceptShards,
+  awaitWrites,
+  copyChunks,
+  CopyError,
+  copyRefusal,
+} from "../data/read_copy.ts";
 
 const HELP = `Usage: balsa backup FILE [FLAGS]
 
 Writes a consistent copy of a running node's data to a file, including all earlier writes.
 The node keeps serving. balsa restore FILE creates a new cluster from the file.
-The shards of a cluster are copied one after the other, which needs --allow-non-atomic.
+Shards are copied one after the other, so a spread tenant needs --allow-non-atomic.
 The file is encrypted with --backup-key-file, or with the key that --config names.`;
 
 /** `balsa backup FILE`. Returns the exit code. */
@@ -63,14 +73,31 @@ async function copyAllShards(
 ): Promise<SavedCopy> {
   const clients = await ShardClients.of(client, dialAs(serverAddress(settings)));
   if (clients === undefined) return await copyShard(client, file, progress, settings);
-  acceptShards(clients, settings);
+  const before = await shardJson<ShardsStatus>(client, "STATUS");
+  acceptShards(slotsOfSpreadTenants(before), settings);
   await file.write(toBuffer(SHARDS_MAGIC));
   let bytes = SHARDS_MAGIC.length;
   await readEachShard(clients, async (shard) => {
     progress.beginPhase();
     bytes += (await copyShard(shard, file, progress, settings)).bytes;
-  });
+  }, "cluster");
+  throwIfReplaced(before, await shardJson<ShardsStatus>(client, "STATUS"));
   return { what: "of all shards", bytes };
+}
+
+/** For each spread tenant, the slots that each shard has of it. */
+function slotsOfSpreadTenants({ shards, placement, tenants }: ShardsStatus): SlotRange[][][] {
+  const blocks = new Set(tenants?.map(({ block }) => block) ?? [0]);
+  return [...blocks].filter((block) => isSpreadBlock(placement, block))
+    .map((block) => shards.map((shard) => hashSlotsIn(allSlotsOf(shard), block)));
+}
+
+/** A tenant that was replaced meanwhile may have only a part of its new data in the file. */
+function throwIfReplaced(before: ShardsStatus, { tenants = [] }: ShardsStatus): void {
+  const blocks = new Map(before.tenants?.map(({ name, block }) => [name, block]));
+  const replaced = tenants.find(({ name, block }) => (blocks.get(name) ?? block) !== block);
+  if (replaced === undefined) return;
+  throw new CopyError(`tenant ${replaced.name} was replaced meanwhile: run the command again`);
 }
 
 async function copyShard(

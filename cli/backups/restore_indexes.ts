@@ -2,10 +2,8 @@ import { utf8Decode } from "../../src/base/bytes.ts";
 import { commandsOf } from "../../src/commands/search/index/commands_of.ts";
 import type { Definition } from "../../src/commands/search/index/schema.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
-import type { connectTo } from "../client/server_address.ts";
+import type { Pipeline } from "../client/resp_client.ts";
 import { retryIfBusy } from "../client/retry.ts";
-
-type Client = Awaited<ReturnType<typeof connectTo>>;
 
 /** The outcome of restoring a backup's search indexes. */
 export interface IndexReport {
@@ -18,14 +16,14 @@ export interface IndexReport {
  * ones; otherwise it only reports them. Existing indexes are not changed.
  */
 export async function restoreIndexes(
-  client: Client,
+  client: Pipeline,
   definitions: readonly Definition[],
   creates: boolean,
 ): Promise<IndexReport> {
   const report: IndexReport = { lines: [], isRefused: false };
   for (const definition of definitions) {
     const label = `search index ${utf8Decode(definition.name)} of database ${definition.db}`;
-    const selectReply = await client.call("SELECT", String(definition.db));
+    const [selectReply] = await client.callAll([["SELECT", String(definition.db)]]);
     const infoReply = selectReply instanceof ErrorReply
       ? selectReply
       : await retryIfBusy(client, [["FT.INFO", definition.name]]);
@@ -46,7 +44,7 @@ export async function restoreIndexes(
 
 /** Sends the commands that define an index. Stops at the first error, and returns it. */
 async function createIndex(
-  client: Client,
+  client: Pipeline,
   definition: Definition,
 ): Promise<ErrorReply | undefined> {
   for (const args of commandsOf(definition)) {

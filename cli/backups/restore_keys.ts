@@ -57,7 +57,7 @@ export async function restoreKeys(
       progress,
       ({ storage }) => sender.send(storage),
     );
-    const indexes = await restoreIndexes(client, sender.indexes, sender.matchesAllKeys);
+    const indexes = await restoreIndexes(pipeline, sender.indexes, sender.matchesAllKeys);
 
     progress.clear();
     const isOwnBackup = sourceId === targetId;

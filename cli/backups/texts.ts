@@ -1,21 +1,26 @@
 // Messages that tell the user how to start restored shards.
 import { countSlots } from "../../src/base/slots.ts";
-import { shortShardId } from "../../src/commands/shards_view.ts";
+import { shortShardId } from "../../src/base/placement.ts";
 import type { ShardDirectory } from "../../src/node/restores/shards/restore_shards.ts";
 import { formatTable } from "../format_table.ts";
+import { namesText } from "../shards/report.ts";
 
 /** Describes a restored cluster, and the commands that start it. */
 export function restoredShardsText(shards: readonly ShardDirectory[]): string {
-  const rows = shards.map(({ from, clusterId, slots, timeMs, index, path }) => [
+  const rows = shards.map(({ from, clusterId, slots, tenants, timeMs, index, path }) => [
     shortShardId(from),
     shortShardId(clusterId),
     String(countSlots(slots)),
     timeText(timeMs),
     String(index),
     path,
+    namesText(tenants),
   ]);
   return [
-    formatTable([["shard", "new ID", "slots", "data of", "index", "directory"], ...rows]),
+    formatTable([
+      ["shard", "new ID", "slots", "data of", "index", "directory", "tenants"],
+      ...rows,
+    ]),
     "",
     `new cluster of ${shards.length} shards; start each on its own machine or ports, with the same cluster secret:`,
     ...shards.map(({ path }) => `  balsa serve --data ${path}`),

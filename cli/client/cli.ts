@@ -99,7 +99,7 @@ async function runRequested(
     return await bigKeys(session, { pattern: pattern(), count, isByMemory: memkeys });
   }
   if (settings.stat) {
-    await session.warnIfOneShardOnly("--stat");
+    await session.prepareForShards("--stat", "node");
     return await stat(session, interval);
   }
   if (settings.latency) return await latency(session, outputFormat(settings), interval);
@@ -139,6 +139,7 @@ function sessionOptions(settings: CliSettings): SessionOptions {
     ...(address.tls && settings.sni && { tls: { ...address.tls, servername: settings.sni } }),
     followsRedirects: settings["follow-redirects"],
     coversShards: true,
+    tenant: settings.tenant,
     db: address.db ?? settings.db,
     resp3: !settings.resp2 && (settings.resp3 || settings.json),
     format: outputFormat(settings),

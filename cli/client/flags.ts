@@ -21,6 +21,11 @@ export const CLI_FLAGS = {
     notInEnvironment: true,
   },
   user: { kind: kinds.name("NAME"), help: "user name, with --password", notInEnvironment: true },
+  tenant: {
+    kind: kinds.name("NAME"),
+    help: "run commands in this tenant, with an administrator's password",
+    notInEnvironment: true,
+  },
   uri: {
     kind: kinds.text("URI"),
     short: "u",

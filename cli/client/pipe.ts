@@ -21,7 +21,7 @@ export async function pipeRequests(
   session: CliSession,
   input: AsyncIterable<Uint8Array>,
 ): Promise<boolean> {
-  await session.warnIfOneShardOnly("--pipe");
+  await session.prepareForShards("--pipe", "tenant");
   const client = await session.connect();
   const endMarker = randomUUID();
   const finished = Promise.withResolvers<void>();

@@ -9,11 +9,20 @@ import { missingDatabaseText, OUT_OF_RANGE } from "./missing_database.ts";
 import { ConnectionError, type RespClient } from "./resp_client.ts";
 import { authRequest, type Listener, listenerName, openClient } from "./server_address.ts";
 import { broadcast, coversOneShard, userChangeOf } from "./shards/broadcast.ts";
-import { readEachShard } from "./shards/each_shard.ts";
-import { ShardClients } from "./shards/shard_clients.ts";
-import { isSharded, redirectOf } from "./shards/topology.ts";
+import { readEachShard, throwIfSpread } from "./shards/each_shard.ts";
+import { type Dial, ShardClients } from "./shards/shard_clients.ts";
+import {
+  followsTenant,
+  identifyAsTool,
+  isSharded,
+  isSpread,
+  listShards,
+  redirectOf,
+} from "./shards/topology.ts";
 
 const REDIRECTS_MAX = 16;
+/** The commands that any shard answers, but only with its own part of a tenant. */
+const DESCRIBES_TENANT = /^(client|info|pubsub|role|slowlog)$/i;
 
 /** The output format of replies: formatted for a terminal, or as raw bytes, CSV or JSON. */
 export type OutputFormat = "formatted" | "raw" | "csv" | "json";
@@ -26,6 +35,8 @@ export interface SessionOptions extends Listener {
   readonly password: string;
   /** "": the default user. */
   readonly user: string;
+  /** The tenant that an administrator enters. */
+  readonly tenant?: Bytes;
   readonly db: number;
   readonly resp3: boolean;
   readonly format: OutputFormat;
@@ -48,13 +59,14 @@ export class CliSession {
   #inTransaction = false;
   /** Whether the connection has watched keys or queued commands, which a redirection would lose. */
   #isPinned = false;
-  /** The connection for which `warnIfOneShardOnly` has run. */
+  /** The connection on which `prepareForShards` has nothing more to do. */
   #warnedClient: RespClient | undefined;
   /** The name in the latest TENANT USE, even if that failed. */
   #tenant: Bytes | undefined;
 
   constructor(options: SessionOptions) {
     this.#options = options;
+    this.#tenant = options.tenant;
     this.#db = options.db;
     this.#resp3 = options.resp3;
   }
@@ -117,36 +129,48 @@ export class CliSession {
     await this.connect();
   }
 
-  #shardClients(client: RespClient): Promise<ShardClients | undefined> | undefined {
-    const options = { ...this.#options, socket: undefined };
-    if (!options.coversShards) return undefined;
-    return ShardClients.of(
-      client,
-      ({ host, port }) =>
-        this.#open(/* isLogin */ false, { ...options, host: host || options.host, port }),
-    );
-  }
+  readonly #dialShard: Dial = async ({ host, port }) => {
+    const options = { ...this.#options, host: host || this.#options.host, port, socket: undefined };
+    const client = await this.#open(/* isLogin */ false, options);
+    await identifyAsTool(client);
+    return client;
+  };
 
   /** Calls `read` for the server, or for each shard. Returns whether all calls returned true. */
   async readAllShards(read: (client: RespClient) => Promise<boolean>): Promise<boolean> {
     const client = await this.connect();
-    const shards = await this.#shardClients(client);
-    if (shards === undefined) return await read(client);
+    if (!this.#options.coversShards) return await read(client);
+    const shards = await ShardClients.ofTenant(client, this.#dialShard);
     let succeeded = true;
-    await readEachShard(shards, async (shard) => {
+    const readShard = async (shard: RespClient): Promise<void> => {
       if (succeeded) succeeded = await read(shard);
-    });
+    };
+    if (shards !== undefined) await readEachShard(shards, readShard);
+    else await readShard(client).then(() => throwIfSpread(client));
     return succeeded;
   }
 
-  /** In a sharded cluster, warns once per connection that `what` covers only one shard. */
-  async warnIfOneShardOnly(what: string): Promise<void> {
+  /**
+   * Precedes a request that covers only one shard. If its `subject` is a whole tenant, connects to
+   * the tenant's home. Otherwise notes, once per connection, that other shards have the data.
+   */
+  async prepareForShards(what: string, subject: "tenant" | "node"): Promise<void> {
     const client = await this.connect();
-    if (!this.#options.coversShards || this.#inTransaction || client === this.#warnedClient) return;
-    this.#warnedClient = client;
-    if (await isSharded(client)) {
-      console.error(`note: ${what} covers only this node's shard; balsa shard list shows all`);
+    const { coversShards, followsRedirects, host } = this.#options;
+    if (!coversShards || this.#inTransaction || client === this.#warnedClient) return;
+    if (!await isSharded(client) || await followsTenant(client)) {
+      this.#warnedClient = client;
+      return;
     }
+    // The user may lack the permission to list the shards.
+    const shards = await isSpread(client) ? [] : await listShards(client).catch(() => []);
+    const home = shards.find(({ slots }) => slots.length > 0);
+    if (home !== undefined && home === shards[0]) return;
+    if (home !== undefined && subject === "tenant" && followsRedirects) {
+      return await this.reconnectTo(home.nodes[0].host || host, home.nodes[0].port, this.#db);
+    }
+    this.#warnedClient = client;
+    console.error(`note: ${what} covers only this node's shard; balsa shard list shows all`);
   }
 
   write(bytes: Bytes): void {
@@ -171,10 +195,16 @@ export class CliSession {
 
   /** Sends one command and writes its reply. Returns whether it was not an error. */
   async run(args: readonly Bytes[]): Promise<boolean> {
-    if (coversOneShard(args)) await this.warnIfOneShardOnly(args[0].toUpperCase());
+    if (coversOneShard(args) || (this.#isTenant && DESCRIBES_TENANT.test(args[0]))) {
+      await this.prepareForShards(
+        args[0].toUpperCase(),
+        /save$/i.test(args[0]) ? "node" : "tenant",
+      );
+    }
     let client = await this.connect(isLogin(args));
     const userChange = this.#inTransaction ? undefined : userChangeOf(args);
-    const shards = userChange && await this.#shardClients(client);
+    const shards = userChange && this.#options.coversShards &&
+      await ShardClients.of(client, this.#dialShard);
     const isShutdown = args[0].toLowerCase() === "shutdown" && !this.#inTransaction;
     const first = isShutdown ? await shutDown(client, args) : (await client.callAll([args]))[0];
     if (first === undefined) return true; // The server has shut down.

@@ -1,8 +1,8 @@
 import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Decode } from "../../src/base/bytes.ts";
+import type { SlotRange } from "../../src/base/slots.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { RespClient } from "../client/resp_client.ts";
-import type { ShardClients } from "../client/shards/shard_clients.ts";
 import { redirectOf } from "../client/shards/topology.ts";
 
 /** The attempts of the read in `awaitWrites`. Each waits a second for a leader. */
@@ -28,12 +28,15 @@ export function acceptDefect<Flag extends string>(
   console.error(`balsa: warning: ${defect}`);
 }
 
-/** Throws CopyError if several shards have slots, unless the settings accept that. */
+/**
+ * Throws CopyError if several shards have slots of one tenant, unless the settings accept that.
+ * `tenants`: for each tenant, its slots on each shard.
+ */
 export function acceptShards(
-  { shards }: Pick<ShardClients, "shards">,
+  tenants: readonly (readonly (readonly SlotRange[])[])[],
   settings: { readonly "allow-non-atomic": boolean },
 ): void {
-  if (shards.filter(({ slots }) => slots.length > 0).length < 2) return;
+  if (tenants.every((shards) => shards.filter((slots) => slots.length > 0).length < 2)) return;
   acceptDefect(settings, "allow-non-atomic", "the shards are copied at different moments");
 }
 

@@ -207,6 +207,7 @@ async function joinShards(plan: DevPlan, password: string): Promise<void> {
     const added = plan.shards.slice(plan.joinedShards);
     for (const [{ peerPort }] of added) await addShard(admin, hostPort(HOST, peerPort));
     if (added.length > 0) {
+      await retryTransient(() => admin.call(["RAFT.SHARD", "SPREAD", "default"]));
       await new Rebalancer(admin, console.log).run();
       plan.recordJoined();
     }

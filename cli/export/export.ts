@@ -20,8 +20,9 @@ import { REDIS_VERSION } from "../../src/constants.ts";
 import type { RespClient } from "../client/resp_client.ts";
 import { readInfo } from "../client/retry.ts";
 import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
-import { readEachShard } from "../client/shards/each_shard.ts";
+import { readEachShard, throwIfSpread } from "../client/shards/each_shard.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
+import { isSharded } from "../client/shards/topology.ts";
 import { enterTenant } from "../client/tenant.ts";
 import { dumpDatabase, dumpFunctions, keyCountsByDatabase } from "../data/dumper.ts";
 import { EXPORT_FLAGS } from "../data/flags.ts";
@@ -51,7 +52,7 @@ const HELP = `Usage: balsa export FILE [FLAGS]
 Writes the keys of all databases and the functions of a running node or cluster to an RDB file:
 a consistent copy with all earlier writes. Prints which Redis and Valkey versions can load it.
 A file has one tenant. Two cases need --allow-non-atomic: with only a tenant's password, the keys
-are read one by one, and shards go into the file one after the other.`;
+are read one by one, and the shards of a spread tenant go into the file one after the other.`;
 
 /** `balsa export FILE`. Returns the exit code. */
 export function exportData(args: readonly string[]): Promise<number> {
@@ -112,15 +113,25 @@ async function writeCluster(
   progress: Progress,
   settings: ExportSettings,
 ): Promise<Summary> {
-  const clients = await ShardClients.of(client, dialAs(serverAddress(settings)));
-  if (clients === undefined) return await writeData(client, file, progress, settings);
-  acceptShards(clients, settings);
+  const address = serverAddress(settings);
+  const clients = await isSharded(client) && await shardsOfTenant(address, settings.tenant);
+  if (!clients) {
+    const summary = await writeData({ client, address }, file, progress, settings);
+    await throwIfSpread(client);
+    return summary;
+  }
+  acceptShards([clients.shards.map(({ slots }) => slots)], settings);
   const joined = new JoinedRdb(file);
   const parts: Summary[] = [];
   await readEachShard(clients, async (shard, throwIfSlotsMoved) => {
     // Check after each write, because a key-by-key export would miss slots that move away and back.
     const write = (bytes: Uint8Array) => joined.write(bytes).then(throwIfSlotsMoved);
-    parts.push(await writeData(shard, { write }, progress, settings));
+    // `shard` has entered the tenant, which may not run RAFT.BACKUP.
+    const { host, port } = clients.nodeOf(shard);
+    const node = { ...address, host: host || address.host, port, socket: undefined };
+    const source = { client: await dialAs(address)(node), address: node };
+    const writing = writeData(source, { write }, progress, settings);
+    parts.push(await writing.finally(() => source.client.close()));
     joined.endPart();
   });
   await joined.end();
@@ -133,6 +144,19 @@ async function writeCluster(
   return { ...parts[0], counts };
 }
 
+/** The shards as the tenant sees them; undefined if one connection reaches all its data. */
+async function shardsOfTenant(
+  address: ServerAddress,
+  tenant: string | undefined,
+): Promise<ShardClients | undefined> {
+  const dial = dialAs(address, tenant);
+  const client = await dial(address);
+  // Behind a proxy, an administrator's connection follows the default tenant, not the exported one.
+  const isOwnTenant = tenant === undefined || isTenantPassword(address.password);
+  return await ShardClients[isOwnTenant ? "ofTenant" : "of"](client, dial)
+    .finally(() => client.close());
+}
+
 function addCounts(sum: WrittenCounts, { modules, ...numbers }: WrittenCounts): WrittenCounts {
   for (const name of Object.keys(numbers) as (keyof typeof numbers)[]) sum[name] += numbers[name];
   for (const [name, count] of Object.entries(modules)) {
@@ -143,14 +167,13 @@ function addCounts(sum: WrittenCounts, { modules, ...numbers }: WrittenCounts): 
 
 /** Asks the server to create the file, or falls back to dumping keys one by one. */
 async function writeData(
-  client: RespClient,
+  { client, address }: { readonly client: RespClient; readonly address: ServerAddress },
   file: Output,
   progress: Progress,
   settings: ExportSettings,
 ): Promise<Summary> {
   const target = settings.for ?? DEFAULT_TARGET;
   const { tenant } = settings;
-  const address = serverAddress(settings);
   if (isTenantPassword(address.password)) {
     const name = await enterTenant(client, address.password, tenant);
     const requirement = `needs --tenant ${name} with an administrator's password`;

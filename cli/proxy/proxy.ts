@@ -64,6 +64,13 @@ export const PROXY_FLAGS = {
     defaultText: "6379, or none with --unixsocket or a TLS port",
     help: "RESP port; 0 = any free port, or none with --unixsocket or a TLS port",
   },
+  "shard-port": {
+    kind: kinds.port(),
+    default: 0,
+    help:
+      "for Cluster clients: the first of one port per shard; 0 = any free ports, with several shards",
+  },
+  "shard-tls-port": { kind: kinds.port(), default: 0, help: "as --shard-port, with --tls-port" },
   unixsocket: { kind: kinds.name("PATH"), help: "Unix socket for RESP clients" },
   unixsocketperm: {
     kind: {
@@ -226,6 +233,8 @@ function configOf(settings: Settings<typeof PROXY_FLAGS>): Omit<ProxyConfig, "ho
     // In the config, port 0 means any free port, and undefined means none.
     port: path === undefined && listenerTls === undefined ? port ?? 6379 : port || undefined,
     httpPort: optionalPort(httpPort),
+    shardPort: settings["shard-port"],
+    shardTlsPort: settings["shard-tls-port"],
     listenerTls,
     unixSocket: path === undefined ? undefined : { path, mode: settings.unixsocketperm },
     requestTimeoutMs: settings["request-timeout"],

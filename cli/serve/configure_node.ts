@@ -211,6 +211,7 @@ function equalsSignWarnings(settings: Readonly<Record<string, unknown>>): string
 const EQUIVALENT_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   sflush: ["flushall", "flushdb"],
   scannames: ["keys", "scan"],
+  clusterscan: ["scan"],
   restorepart: ["restore"],
 };
 

@@ -1,5 +1,6 @@
-import { countSlots } from "../../src/base/slots.ts";
-import { type Fix, shortShardId } from "../../src/commands/shards_view.ts";
+import { countSlots, difference, intersection, type SlotRange } from "../../src/base/slots.ts";
+import { shortShardId, slotsOfBlock } from "../../src/base/placement.ts";
+import type { Fix, ShardsStatus } from "../../src/commands/shards_view.ts";
 import { slotsText } from "../../src/server/features/shards/problems.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { confirm } from "./add.ts";
@@ -7,7 +8,11 @@ import { findShard } from "./find_shard.ts";
 import { Rebalancer } from "./rebalancer.ts";
 import { differenceLines, shardLines } from "./report.ts";
 import { retryTransient, type ShardAdmin } from "./shard_admin.ts";
+import { locateTenant, lossesOfSpreading, spreadTenant } from "./spread.ts";
+import { allSlotsOf, tenantsIn } from "./tenant_plan.ts";
 
+const KEEP_WHOLE =
+  "With --keep-whole, the default tenant stays on one shard, and keeps all of this.";
 const DRY_RUN_NOTICE = "dry run: nothing was changed";
 
 export interface ShardOptions {
@@ -15,6 +20,7 @@ export interface ShardOptions {
   /** Separated by spaces. */
   readonly replace?: string;
   readonly "dry-run"?: boolean;
+  readonly "keep-whole"?: boolean;
 }
 
 /** What an action of `balsa shard` gets. It returns the fields for --json. */
@@ -25,12 +31,16 @@ export interface ShardRequest {
   readonly print: (line: string) => void;
 }
 
-export async function rebalance({ admin, options, print }: ShardRequest): Promise<object> {
+export async function rebalance(request: ShardRequest): Promise<object> {
+  const { admin, options, print } = request;
   const isDryRun = options["dry-run"];
-  const moves = await new Rebalancer(admin, print).run({ isDryRun });
+  const spreadsDefault = await placeDefaultTenant(request);
+  const assumesSpreadDefault = spreadsDefault && isDryRun;
+  const moves = await new Rebalancer(admin, print).run({ isDryRun, assumesSpreadDefault });
   const status = await retryTransient(() => admin.status());
-  const count = countSlots(moves.flatMap(({ slots }) => slots));
-  const moved = `${count} ${count === 1 ? "slot" : "slots"} moved`;
+  const movedSlots = moves.flatMap(({ slots }) => slots);
+  const count = countSlots(movedSlots);
+  const moved = movedText(movedSlots, status);
   if (status.shards.length === 1) print("nothing to move: balsa shard add adds a second shard");
   else if (count === 0) print("nothing to move: the shards are as even as their slots allow");
   else if (isDryRun) print(DRY_RUN_NOTICE);
@@ -39,17 +49,46 @@ export async function rebalance({ admin, options, print }: ShardRequest): Promis
   return { dryRun: isDryRun, moves };
 }
 
+/** Spreads the default tenant, or records that it stays whole. Returns whether it is to be spread. */
+async function placeDefaultTenant({ admin, options, print }: ShardRequest): Promise<boolean> {
+  const status = await retryTransient(() => admin.status());
+  if (status.shards.length === 1) return false;
+  if (options["keep-whole"]) {
+    if (!options["dry-run"]) await retryTransient(() => admin.call(["RAFT.SHARD", "KEEPWHOLE"]));
+    return false;
+  }
+  const { home } = locateTenant(status, "default");
+  if (home === undefined || status.placement?.keepsDefaultWhole) return false;
+  if (options["dry-run"]) {
+    const losses = await lossesOfSpreading(admin, "default");
+    print(["would spread the default tenant", ...losses.map((line) => `- ${line}`)].join("\n"));
+  } else await spreadTenant(admin, "default", { yes: options.yes, alternative: KEEP_WHOLE });
+  return true;
+}
+
+/** `8192 slots and 2 tenants moved`. The slots are those of spread tenants. */
+function movedText(slots: readonly SlotRange[], status: ShardsStatus): string {
+  const spreadSlots = (status.placement?.spread ?? [0]).map(slotsOfBlock);
+  const slotCount = countSlots(intersection(slots, spreadSlots));
+  const { length: tenantCount } = tenantsIn(status, difference(slots, spreadSlots));
+  const tenants = tenantCount === 0
+    ? ""
+    : ` and ${tenantCount} tenant${tenantCount === 1 ? "" : "s"}`;
+  return `${slotCount} ${slotCount === 1 ? "slot" : "slots"}${tenants} moved`;
+}
+
 export async function remove(
   { admin, operands: [operand], options, print }: ShardRequest,
 ): Promise<object> {
   const isDryRun = options["dry-run"];
   const { self, shards } = await admin.status();
-  const { id, members, slots, status } = await findShard(shards, operand, admin.address);
+  const leaving = await findShard(shards, operand, admin.address);
+  const { id, members, status } = leaving;
   if (shards.length === 1) throw new AnswerError("ERR The only shard cannot be removed");
   const isConnectedShardRemoved = !shards.some((shard) => shard.id === self);
   if (isConnectedShardRemoved) admin.leaveNode();
   // The cluster checks that a shard which is down has no slots.
-  const isLostAndEmpty = !status?.leader && slots.length === 0;
+  const isLostAndEmpty = !status?.leader && allSlotsOf(leaving).length === 0;
   const moves = isLostAndEmpty
     ? []
     : await new Rebalancer(admin, print).run({ leaving: id, isDryRun });
@@ -65,7 +104,7 @@ export async function remove(
     print(
       shards.length === 2
         ? "one shard is left: cross-slot commands work again"
-        : `${shards.length - 1} shards are left: cross-slot commands fail until only one is`,
+        : `${shards.length - 1} shards are left`,
     );
   }
   return { id, dryRun: isDryRun, moves };

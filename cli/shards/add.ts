@@ -1,6 +1,7 @@
 import process from "node:process";
 import { utf8Encode } from "../../src/base/bytes.ts";
-import { type ShardId, shortShardId } from "../../src/commands/shards_view.ts";
+import type { ShardId } from "../../src/commands/shards_view.ts";
+import { shortShardId } from "../../src/base/placement.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { askToContinue } from "../confirm.ts";
 import { parseAddress } from "../peer_address.ts";
@@ -13,13 +14,6 @@ import { retryTransient, type ShardAdmin } from "./shard_admin.ts";
 const REPLACE_TIMEOUT_MS = 600_000;
 const FULL_SHARD_ID = /^[0-9a-f]{32}$/;
 
-const FIRST_ADD_NOTICE = [
-  "With a second shard, this becomes a Redis Cluster. From now on:",
-  "- cross-slot commands, transactions and scripts fail with CROSSSLOT: their keys need one {hash tag}",
-  "- RESP clients need cluster mode, and balsa proxy stops serving",
-  "- search, Sentinel discovery, the change feed and replication from or to Redis end",
-].join("\n");
-
 /** `balsa shard add`. */
 export async function add(request: ShardRequest): Promise<object> {
   const { admin, operands, options, print } = request;
@@ -27,15 +21,12 @@ export async function add(request: ShardRequest): Promise<object> {
   if (options.replace !== undefined) return await replace(request, addresses);
   const [address] = addresses;
   const { shards } = await admin.status();
-  if (shards.length === 1 && !hasAddress(shards[0], parseAddress(address)!)) {
-    await confirm(request, FIRST_ADD_NOTICE);
-  }
   const id = await addShard(admin, address);
   await admin.awaitAgreement();
   const existing = shards.find((shard) => shard.id === id);
   const name = `shard ${shortShardId(id)} at ${address}`;
   if (existing === undefined) {
-    print(`${name} was added without slots: balsa shard rebalance gives it some`);
+    print(`${name} was added without slots: balsa shard rebalance gives it tenants and slots`);
   } else print(`${name} is ${existing.status ? "already part of the cluster" : "connected again"}`);
   differenceLines(await admin.status()).forEach((line) => print(line));
   return { id, added: existing === undefined };

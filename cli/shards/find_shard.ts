@@ -1,7 +1,8 @@
 import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
 import { idOf, splitAddress } from "../../src/commands/discovery/endpoints.ts";
 import type { ClusterStatus } from "../../src/commands/server/cluster_view.ts";
-import { type ShardStatus, shortShardId } from "../../src/commands/shards_view.ts";
+import type { ShardStatus } from "../../src/commands/shards_view.ts";
+import { shortShardId } from "../../src/base/placement.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/addresses.ts";
 import { AnswerError, statusOf } from "../admin/cluster_client.ts";

@@ -7,7 +7,7 @@ import { fieldsOf } from "../client/reply_fields.ts";
 import type { RespClient } from "../client/resp_client.ts";
 import type { ServerAddress } from "../client/server_address.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
-import { listShards, redirectOf } from "../client/shards/topology.ts";
+import { isSpread, listShards, redirectOf } from "../client/shards/topology.ts";
 import type { RestorePipeline } from "../data/restorer.ts";
 
 const REDIRECTS_MAX = 50;
@@ -17,20 +17,22 @@ type Request = readonly Bytes[];
 
 /**
  * The pipeline for a Restorer: `client` itself, or in a sharded cluster a router with its own
- * connections, which enter `tenant`. The caller closes both. Throws ConnectionError.
+ * connections, which enter `tenant` as `client` has. The caller closes both. Throws
+ * ConnectionError.
  */
 export async function routedPipeline(
   client: RespClient,
   address: ServerAddress,
   tenant?: string,
 ): Promise<RestorePipeline> {
-  const clients = await ShardClients.of(client, dialAs(address, tenant));
+  const clients = await ShardClients.ofTenant(client, dialAs(address, tenant));
   return clients === undefined ? client : new KeyRouter(clients);
 }
 
 /**
- * Sends each request to the shard of its first argument, and FUNCTION RESTORE to all shards. The
- * requests of one call may run in any order.
+ * Sends each request to the shard of its first argument, which for a whole tenant is always its
+ * home. A spread tenant's FUNCTION RESTORE goes to all shards. The requests of one call may run in
+ * any order.
  */
 class KeyRouter implements RestorePipeline {
   readonly #clients: ShardClients;
@@ -46,8 +48,9 @@ class KeyRouter implements RestorePipeline {
     const replies: Reply[] = [];
     let unanswered: number[] = [];
     for (const [at, request] of requests.entries()) {
-      if (request[0] === "FUNCTION") replies[at] = await this.#restoreLibrary(request);
-      else if (request[0] === "SELECT") replies[at] = await this.#select(request);
+      if (request[0] === "FUNCTION" && await isSpread(await this.#firstClient())) {
+        replies[at] = await this.#restoreLibrary(request);
+      } else if (request[0] === "SELECT") replies[at] = await this.#select(request);
       else unanswered.push(at);
     }
     for (let hops = 0; unanswered.length > 0 && hops < REDIRECTS_MAX; hops++) {
@@ -74,9 +77,13 @@ class KeyRouter implements RestorePipeline {
     return (shards.find(({ slots }) => hasSlot(slots, slot)) ?? shards[0]).name;
   }
 
+  #firstClient(): Promise<RespClient> {
+    return this.#clients.to(this.#clients.shards[0].name);
+  }
+
   /** Tries a SELECT on the first shard. The other connections repeat it when they are used. */
   async #select(request: Request): Promise<Reply> {
-    const client = await this.#clients.to(this.#clients.shards[0].name);
+    const client = await this.#firstClient();
     const [reply] = await client.callAll([request]);
     if (!(reply instanceof ErrorReply)) {
       this.#db = request[1];

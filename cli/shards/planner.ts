@@ -136,8 +136,9 @@ function spreadEmptySlots(
 ): boolean {
   const ranked = loads.toSorted((a, b) => b.slots.length - a.slots.length);
   // The slots above an even split, in which the first ranks get the remainder. It may be negative.
+  const total = sum(loads.map(({ slots }) => slots.length));
   const surplus = (rank: number): number =>
-    ranked[rank].slots.length - Math.ceil((SLOTS - rank) / ranked.length);
+    ranked[rank].slots.length - Math.ceil((total - rank) / ranked.length);
   let isChanged = false;
   for (const [from, source] of ranked.entries()) {
     for (let to = ranked.length - 1; to > from;) {

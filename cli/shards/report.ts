@@ -1,5 +1,5 @@
 import { sizeText } from "../../src/base/size_text.ts";
-import { countSlots } from "../../src/base/slots.ts";
+import { countSlots, type SlotRange } from "../../src/base/slots.ts";
 import { endpointsOf } from "../../src/commands/discovery/endpoints.ts";
 import type { Problem } from "../../src/commands/server/cluster_view.ts";
 import {
@@ -7,10 +7,10 @@ import {
   type ShardId,
   type ShardsStatus,
   type ShardStatus,
-  shortShardId,
+  wholeTenantNames,
 } from "../../src/commands/shards_view.ts";
 import { hostPort } from "../../src/runtime/addresses.ts";
-import { rangesText, slotsText } from "../../src/server/features/shards/problems.ts";
+import { rangesText, slotsText, tenantsText } from "../../src/server/features/shards/problems.ts";
 import {
   memberLines,
   problemLines,
@@ -20,6 +20,8 @@ import {
 } from "../admin/status_report.ts";
 import { keyCount } from "../data/tally.ts";
 import { formatTable } from "../format_table.ts";
+import { blockOfSlot, hashSlotsIn, isSpreadBlock, shortShardId } from "../../src/base/placement.ts";
+import { allSlotsOf, type Layout, tenantsIn } from "./tenant_plan.ts";
 
 /** The problems that RAFT.SHARD STATUS checks itself. Its results replace those of the leaders. */
 const CROSS_SHARD_PROBLEM =
@@ -31,7 +33,7 @@ export interface ShardedReport extends StatusReport, Omit<ShardsStatus, "problem
 }
 
 export function shardedReport(own: StatusReport, all: ShardsStatus): ShardedReport {
-  const { self, shards } = all;
+  const { self, shards, placement, tenants } = all;
   // Each message gets the name of the reporting shard, except "shard_down": it names the shard that
   // is down, and equal messages from several shards are merged below.
   const shardProblems = shards.flatMap(({ id, status }) =>
@@ -45,7 +47,7 @@ export function shardedReport(own: StatusReport, all: ShardsStatus): ShardedRepo
   );
   const byMessage = new Map([...all.problems, ...shardProblems].map((p) => [p.message, p]));
   const problems = [...byMessage.values()];
-  return { ...own, self, shards, problems, warnings: [...byMessage.keys()] };
+  return { ...own, self, shards, placement, tenants, problems, warnings: [...byMessage.keys()] };
 }
 
 /** The text of `balsa status`. */
@@ -75,7 +77,10 @@ export function differenceLines({ problems }: ShardsStatus): string[] {
 }
 
 /** A table of the shards, and their running moves. */
-export function shardLines({ self, shards }: ShardsStatus): string[] {
+export function shardLines(status: ShardsStatus): string[] {
+  const { self, shards, placement } = status;
+  const hasTenants = placement !== undefined &&
+    status.tenants!.some(({ block }) => block !== 0 || !isSpreadBlock(placement, block));
   const rows = shards.map((shard) => [
     shortShardId(shard.id),
     leaderText(shard),
@@ -84,29 +89,55 @@ export function shardLines({ self, shards }: ShardsStatus): string[] {
     shard.bytes === undefined ? "-" : sizeText(shard.bytes),
     `${countSlots(shard.slots)}`,
     rangesText(shard.slots),
+    ...hasTenants ? [namesText(tenantNamesOn(status, allSlotsOf(shard)))] : [],
   ]);
+  const columns = ["shard", "leader", "nodes", "keys", "data", "slots", "ranges"];
   const isRemoved = !shards.some(({ id }) => id === self);
   return [
-    formatTable([["shard", "leader", "nodes", "keys", "data", "slots", "ranges"], ...rows]),
-    ...moveLines(shards),
+    formatTable([hasTenants ? [...columns, "tenants"] : columns, ...rows]),
+    ...moveLines(status),
     ...isRemoved
       ? [`the asked node's shard ${shortShardId(self)} was removed: it can be stopped`]
       : [],
   ];
 }
 
-export function moveLines(shards: readonly ShardStatus[]): string[] {
-  return shards.flatMap(({ moves = [] }) => moves).map((move) =>
-    `moving ${moveText(move)}: ${move.phase}, ${keyCount(move.sentKeys)} sent` +
+/** The whole tenants among these slots, and then the spread ones with their numbers of slots. */
+function tenantNamesOn(layout: Layout, slots: readonly SlotRange[]): string[] {
+  const spread = tenantsIn(layout, slots)
+    .filter(({ block }) => block !== 0 && isSpreadBlock(layout.placement, block))
+    .map(({ name, block }) => `${name} (${countSlots(hashSlotsIn(slots, block))} slots)`);
+  return [...wholeTenantNames(layout, slots), ...spread];
+}
+
+/** The names of tenants, for a table. */
+export function namesText(names: readonly string[]): string {
+  return names.length === 0 ? "-" : tenantsText(names).replace(/^\S+ /, "");
+}
+
+export function moveLines(layout: Layout): string[] {
+  return layout.shards.flatMap(({ moves = [] }) => moves).map((move) =>
+    `moving ${moveText(move, layout)}: ${move.phase}, ${keyCount(move.sentKeys)} sent` +
     (move.message && ` (last attempt: ${move.message})`)
   );
 }
 
-/** `100 slots (0-99) from 1a2b3c4d to 5e6f7a8b`. */
+/** `100 slots (0-99) from 1a2b3c4d to 5e6f7a8b`, or `tenant shop from …`. */
 export function moveText(
   { slots, source, target }: Pick<Move, "slots" | "source" | "target">,
+  layout: Layout,
 ): string {
-  return `${slotsText(slots)} from ${shortShardId(source)} to ${shortShardId(target)}`;
+  return `${contentText(slots, layout)} from ${shortShardId(source)} to ${shortShardId(target)}`;
+}
+
+function contentText(slots: readonly SlotRange[], layout: Layout): string {
+  const block = blockOfSlot(slots[0][0]);
+  const names = tenantsIn(layout, slots).map(({ name }) => name);
+  if (!isSpreadBlock(layout.placement, block)) {
+    return names.length === 0 ? "slots for future tenants" : tenantsText(names);
+  }
+  const owner = block === 0 || names.length === 0 ? "" : ` of ${tenantsText(names)}`;
+  return slotsText(hashSlotsIn(slots, block)) + owner;
 }
 
 function leaderText({ status }: ShardStatus): string {

@@ -41,8 +41,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     operand: "HOST:PORT",
     help: [
       "Adds an empty cluster with the same cluster secret, as a shard without slots.",
-      "HOST:PORT is the client or peer address of one of its nodes. With a second shard, cross-slot",
-      "commands fail, so the first add asks on a terminal.",
+      "HOST:PORT is the client or peer address of one of its nodes. No client is interrupted.",
     ],
     flags: {
       replace: {
@@ -55,14 +54,22 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     run: add,
   },
   rebalance: {
-    help: ["Moves slots until the shards have equal amounts of data.", REPEATABLE_NOTE],
-    flags: DRY_RUN_FLAGS,
+    help: [
+      "Moves tenants and slots until the shards have equal amounts of data.",
+      "The first time, it spreads the default tenant, and asks if that would break clients or end a",
+      "feature.",
+      REPEATABLE_NOTE,
+    ],
+    flags: {
+      ...DRY_RUN_FLAGS,
+      "keep-whole": switchFlag("keep the default tenant on one shard, also in later rebalances"),
+    },
     run: rebalance,
   },
   remove: {
     operand: "SHARD",
     help: [
-      "Moves all slots of a shard to the others, and removes it.",
+      "Moves all tenants and slots of a shard to the others, and removes it.",
       "SHARD is its id (at least 4 characters), or the CLUSTER MYID or HOST:PORT of one of its nodes.",
       "A shard that is down can be removed only if it has no slots.",
       REPEATABLE_NOTE,
@@ -70,7 +77,10 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     flags: DRY_RUN_FLAGS,
     run: remove,
   },
-  list: { help: ["Shows the shards with their slots, data and running moves."], run: list },
+  list: {
+    help: ["Shows the shards with their tenants, slots, data and running moves."],
+    run: list,
+  },
   sync: {
     help: [
       "Gives all shards the users, functions and cluster settings of the connected one.",
@@ -90,7 +100,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
 /** `balsa shard ACTION`. Returns the exit code: 1 after an error. */
 export async function shard(args: readonly string[]): Promise<number> {
   // Flags may come before the action too.
-  const allFlags = { ...SHARD_FLAGS, ...DRY_RUN_FLAGS, ...ACTIONS.add.flags };
+  const allFlags = { ...SHARD_FLAGS, ...ACTIONS.rebalance.flags, ...ACTIONS.add.flags };
   const { positionals: [verb = "", ...operands], help } = parseCommandLine(allFlags, {
     args,
     mixed: true,
@@ -156,7 +166,7 @@ function shardHelp(): string {
   return [
     "Usage: balsa shard ACTION [FLAGS]",
     "",
-    "A shard is a cluster that serves some of the 16384 hash slots. Clients see a Redis Cluster.",
+    "A shard is a cluster that serves whole tenants, and some hash slots of each spread tenant.",
     "",
     ...Object.entries(ACTIONS).map(([verb, { help }]) => `  ${verb.padEnd(10)} ${help[0]}`),
     "",

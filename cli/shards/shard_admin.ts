@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Bytes, utf8Decode } from "../../src/base/bytes.ts";
-import { type ShardId, type ShardsStatus, shortShardId } from "../../src/commands/shards_view.ts";
+import type { ShardId, ShardsStatus } from "../../src/commands/shards_view.ts";
+import { shortShardId } from "../../src/base/placement.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { SEPARATION_TEXTS } from "../../src/server/admission/separation.ts";
 import { isTransient } from "../../src/server/features/shards/calls.ts";

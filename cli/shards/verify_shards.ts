@@ -1,11 +1,14 @@
+import { countSlots } from "../../src/base/slots.ts";
 import type { Verification } from "../../src/commands/server/verification.ts";
-import { type ShardStatus, shortShardId } from "../../src/commands/shards_view.ts";
+import { type ShardsStatus, wholeTenantNames } from "../../src/commands/shards_view.ts";
+import { allSlots, shortShardId } from "../../src/base/placement.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { ConnectionError } from "../client/resp_client.ts";
 import type { PeerAddress } from "../peer_address.ts";
-import { slotsText } from "../../src/server/features/shards/problems.ts";
+import { slotsText, tenantsText } from "../../src/server/features/shards/problems.ts";
 import { moveLines } from "./report.ts";
 import type { ShardAdmin } from "./shard_admin.ts";
+import { allSlotsOf } from "./tenant_plan.ts";
 import { hasEachSlotOnce } from "../client/shards/topology.ts";
 
 /** A result of `balsa verify`: fields for --json, lines for the terminal. */
@@ -19,9 +22,12 @@ export async function verifyShards(
   admin: ShardAdmin,
   verifyAt: (node: PeerAddress) => Promise<VerifyOutcome>,
 ): Promise<VerifyOutcome> {
-  const { shards } = await admin.status();
+  const status = await admin.status();
+  const { shards } = status;
   const listed = await admin.refreshShards();
-  const verified = await Promise.all(shards.map(async ({ id, slots, moves, error }) => {
+  const verified = await Promise.all(shards.map(async (shard) => {
+    const { id, slots, moves, error } = shard;
+    const tenants = wholeTenantNames(status, allSlotsOf(shard));
     const nodes = listed.find(({ name }) => name === shortShardId(id))?.nodes ?? [];
     const { fields, lines } = error === undefined
       ? await verifyAtAny(nodes, verifyAt)
@@ -29,13 +35,14 @@ export async function verifyShards(
     return {
       fields: { id, slots, moves, ...fields },
       lines: [
-        `shard ${shortShardId(id)}: ${slotsText(slots)}`,
+        `shard ${shortShardId(id)}: ${slotsText(slots)}` +
+        (tenants.length === 0 ? "" : `, ${tenantsText(tenants)}`),
         ...lines.map((line) => `  ${line}`),
       ],
     };
   }));
   // Check twice, because shards answer at different moments, and a whole move may lie in between.
-  const isMisowned = hasWrongOwners(shards) && hasWrongOwners((await admin.status()).shards);
+  const isMisowned = hasWrongOwners(status) && hasWrongOwners(await admin.status());
   const results = verified.map(({ fields }) => fields.result);
   const intactCount = results.filter((each) => each === "ok").length;
   let result: Verification["result"] = intactCount < shards.length ? "incomplete" : "ok";
@@ -45,7 +52,7 @@ export async function verifyShards(
     fields: { result, error, shards: verified.map(({ fields }) => fields) },
     lines: [
       ...verified.flatMap(({ lines }) => lines),
-      ...moveLines(shards),
+      ...moveLines(status),
       error ?? `${intactCount} of ${shards.length} shards are verified and intact`,
     ],
   };
@@ -72,7 +79,7 @@ function unverified(error: string): VerifyOutcome {
   return { fields: { result: "incomplete", error }, lines: [`not verified: ${error}`] };
 }
 
-function hasWrongOwners(shards: readonly ShardStatus[]): boolean {
+function hasWrongOwners({ shards, placement }: ShardsStatus): boolean {
   return shards.every(({ moves }) => moves?.length === 0) &&
-    !hasEachSlotOnce(shards.flatMap(({ slots }) => slots));
+    !hasEachSlotOnce(shards.flatMap(allSlotsOf), countSlots([allSlots(placement)]));
 }

@@ -38,7 +38,7 @@ export async function listTenants(client: RespClient, name?: string): Promise<Li
   return (reply as Reply[]).map((each) => Object.fromEntries(fieldsOf(each)) as ListedTenant);
 }
 
-const SUMMED_FIELDS = ["keys", "used-memory", "connections", "commands", "rejected"];
+const SUMMED_FIELDS = ["keys", "used-memory", "indexes", "connections", "commands", "rejected"];
 
 const ANSWER_TIMEOUT_MS = 5000;
 
@@ -51,8 +51,9 @@ export async function listTenantsOfShards(
   address: ServerAddress,
   name?: string,
 ): Promise<ListedTenant[]> {
-  const own = await listTenants(client, name);
+  // This comes first, because it may take a proxy's connection to another shard.
   const clients = await ShardClients.of(client, dialAs(address));
+  const own = await listTenants(client, name);
   if (clients === undefined) return own;
   const missingShards: string[] = [];
   // The first shard is that of `client`, whose tenants are in `own`.

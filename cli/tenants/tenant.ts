@@ -15,6 +15,7 @@ import { UsageError } from "../usage_error.ts";
 import { callTenant, listTenantsOfShards } from "./admin_client.ts";
 import { credentialLines, issueCredentials, warnIfUnprotected } from "./credentials.ts";
 import { LIMIT_FLAGS, TENANT_FLAGS } from "./flags.ts";
+import { moveTenant, spread } from "./placement.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 
 type Options = Readonly<Record<string, unknown>>;
@@ -24,6 +25,8 @@ interface Request {
   readonly address: ServerAddress;
   /** "" if none is given. */
   readonly name: string;
+  /** The second operand. */
+  readonly shard: string;
   readonly options: Options;
 }
 
@@ -34,7 +37,7 @@ interface Outcome {
 }
 
 interface Action {
-  readonly operand: "NAME" | "[NAME]";
+  readonly operand: "NAME" | "[NAME]" | "NAME SHARD";
   readonly summary: string;
   readonly flags?: FlagTable;
   /** Returns what is missing from the command line, or false. */
@@ -77,6 +80,20 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     missing: ({ old, readonly }) => old === readonly && "either --old or --readonly",
     run: revoke,
   },
+  move: {
+    operand: "NAME SHARD",
+    summary: "Moves a tenant to another shard while it is in use.",
+    run: move,
+  },
+  spread: {
+    operand: "NAME",
+    summary: "Spreads the keys of a tenant over all shards. Its clients then need Cluster mode.",
+    flags: { yes: switchFlag("skip the confirmation") },
+    run: async ({ address, name, options }) => {
+      await spread(address, name, options.yes === true);
+      return { fields: { name }, lines: [`tenant ${name} is spread over all shards`] };
+    },
+  },
   remove: {
     operand: "NAME",
     summary: "Deletes a tenant with all its data, and closes its connections.",
@@ -108,7 +125,8 @@ export async function tenant(args: readonly string[]): Promise<number> {
     args,
     mixed: true,
   });
-  if (names.length > 1 || (names.length === 0 && action.operand === "NAME")) {
+  const isOmitted = names.length === 0 && action.operand === "[NAME]";
+  if (names.length !== action.operand.split(" ").length && !isOmitted) {
     throw new UsageError(`usage: ${usage(verb)}`);
   }
   const missing = action.missing?.(settings);
@@ -117,7 +135,13 @@ export async function tenant(args: readonly string[]): Promise<number> {
   let client: RespClient | undefined;
   try {
     client = await connectTo(address);
-    const request = { client, address, name: names[0] ?? "", options: settings };
+    const request = {
+      client,
+      address,
+      name: names[0] ?? "",
+      shard: names[1] ?? "",
+      options: settings,
+    };
     const { fields, lines } = await action.run(request);
     console.log(settings.json ? JSON.stringify({ ok: true, ...fields }) : lines.join("\n"));
     return 0;
@@ -164,17 +188,23 @@ async function add({ client, address, name, options }: Request): Promise<Outcome
 
 async function list({ client, address, name }: Request): Promise<Outcome> {
   const tenants = await listTenantsOfShards(client, address, name || undefined);
-  const rows = tenants.map((each) => COLUMNS.map((column) => String(each[column] ?? "-")));
+  const columns = tenants[0]?.shard === undefined ? COLUMNS : COLUMNS.toSpliced(1, 0, "shard");
+  const rows = tenants.map((each) => columns.map((column) => String(each[column] ?? "-")));
   const text = rows.length === 0
     ? "there are no tenants: balsa tenant add NAME creates one"
-    : formatTable([COLUMNS, ...rows]);
+    : formatTable([columns, ...rows]);
   const shards = tenants[0]?.shards;
-  const note = shards
-    ? [`usage is the sum of ${shards} shards; the limits apply to each shard`]
+  const note = shards && tenants.some(({ shard }) => (shard ?? "spread") === "spread")
+    ? [`a spread tenant's usage is the sum of ${shards} shards; its limits apply to each shard`]
     : [];
   const missing = tenants[0]?.["missing-shards"];
   if (missing) note.push(`warning: it lacks the usage of the shards that are down: ${missing}`);
   return { fields: { tenants }, lines: [text, ...note] };
+}
+
+async function move({ address, name, shard: wanted }: Request): Promise<Outcome> {
+  const shard = await moveTenant(address, name, wanted);
+  return { fields: { name, shard }, lines: [`tenant ${name} is on shard ${shard}`] };
 }
 
 async function set({ client, name, options }: Request): Promise<Outcome> {

@@ -37,17 +37,17 @@ export interface UtcTime {
 
 export const DAY_MS = 86_400_000;
 
-/** Converts a Unix time. Returns undefined if it is negative, or beyond the range of Date. */
+/** Converts a Unix time. Returns undefined if it is beyond the range of Date. */
 export function utcTime(seconds: number): UtcTime | undefined {
   const date = new Date(seconds * 1000);
-  if (!(date.getTime() >= 0)) return undefined;
+  if (Number.isNaN(date.getTime())) return undefined;
   const year = date.getUTCFullYear();
   return {
     year,
     month: date.getUTCMonth() + 1,
     day: date.getUTCDate(),
     dayOfWeek: date.getUTCDay(),
-    dayOfYear: Math.floor((date.getTime() - Date.UTC(year, 0)) / DAY_MS),
+    dayOfYear: Math.floor((date.getTime() - new Date(0).setUTCFullYear(year)) / DAY_MS),
     iso: date.toISOString(),
   };
 }

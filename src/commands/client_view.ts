@@ -21,12 +21,31 @@ export interface TrackingState extends TrackingOptions {
   isBroken: boolean;
 }
 
+/** How a client sees the server: as a spread tenant's Redis Cluster, or at least as a Cluster. */
+export interface ClusterMode {
+  readonly isSpread: boolean;
+  /** Whether CLUSTER INFO succeeds, which some applications take as the sign of a Cluster. */
+  readonly isEnabled: boolean;
+}
+
+/** Where a client has connected to its proxy. */
+export interface ProxyFront {
+  readonly host: string;
+  readonly port: number;
+  /** Whether the port is one of those that the proxy has for Cluster clients. */
+  readonly isShardPort: boolean;
+  /** Those ports by the ID of their shard, with TLS if the client uses it. */
+  readonly shardPorts: Readonly<Record<string, number>>;
+}
+
 /** What a connection command may read and change of its connection. Times are Unix milliseconds. */
 export interface ClientView {
   /** Whether the client connects from an address other than loopback. */
   readonly isRemote?: boolean;
   /** Whether the client has sent an HTTP request with a read-only token. */
   readonly hasReadOnlyToken?: boolean;
+  /** Whether `..` in a JSONPath finds inner values first. */
+  readonly deepestFirst?: boolean;
   readonly id: number;
   /** "127.0.0.1:50000", or "" when the connection is gone. */
   readonly remoteAddress: string;
@@ -41,6 +60,10 @@ export interface ClientView {
   readonly isProbingMode?: boolean;
   /** Behind a proxy, a client sees one primary, and no addresses that would bypass the proxy. */
   readonly isProxied?: boolean;
+  /** Undefined for a direct client, and behind a proxy of 0.9.0. */
+  readonly proxyFront?: ProxyFront;
+  /** Whether the client has asked for the slots, as a Cluster client does. */
+  knowsSlots?: boolean;
   /** The type that CLIENT LIST TYPE and CLIENT KILL TYPE filter by. "slave": a replica. */
   readonly type: "normal" | "pubsub" | "slave";
   readonly createdAtMs: number;

@@ -113,6 +113,8 @@ export interface DataCommand extends CommandBase {
   readonly since?: number;
   /** How the command behaved in earlier versions of the state machine. */
   readonly differences?: readonly Difference[];
+  /** For a write command: the keys that count as keyspace hits or misses. See read_keys.ts. */
+  readonly readKeys?: (argv: readonly Bytes[]) => readonly Bytes[];
   /** For a write command: whether this request only reads. */
   onlyReads?(argv: readonly Bytes[]): boolean;
   /**
@@ -153,6 +155,8 @@ export interface LocalCommand extends CommandBase {
    * when the earlier commands have been answered, and later commands may start before then.
    */
   readonly runsInTurn?: boolean;
+  /** The command waits as long as its client asks, which does not count as latency. */
+  readonly blocksClient?: boolean;
   /** The read that this command runs in slices. The permissions of that read apply. */
   readonly slicesOf?: DataCommand;
   /** Returns the data command that runs instead, for arguments that name data: DEBUG OBJECT key. */
@@ -201,6 +205,8 @@ export function withUniformShape<C extends Command>(command: C, run?: DataComman
     ignoresEarlierCommands: source.ignoresEarlierCommands,
     runsInTurn: source.runsInTurn,
     noAuth: source.noAuth,
+    blocksClient: source.blocksClient,
+    readKeys: source.readKeys,
     waiting: source.waiting,
     putBack: source.putBack,
     onlyReads: source.onlyReads,

@@ -22,15 +22,15 @@ import {
 import type { Denial } from "./acl/denial.ts";
 import type { DataCommand } from "./command.ts";
 import type { SearchCatalog } from "./search/index/catalog.ts";
-import type { EffectsView } from "./effects_view.ts";
+import type { EffectsView, TenantEffects } from "./effects_view.ts";
 import type { IdempotencyTable } from "../storage/metadata/legacy.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
 import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
 import type { ElementParts, Run } from "../storage/pages/run.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
 import type { ConsumerPolls } from "./streams/polls.ts";
-import type { StreamTable } from "../storage/metadata/stream_position.ts";
-import type { SourceTable } from "../storage/metadata/source.ts";
+import type { Streams } from "../storage/metadata/stream_position.ts";
+import type { Sources } from "../storage/metadata/source.ts";
 import type { User, UsersTable } from "../storage/metadata/users.ts";
 import {
   type AppliedState,
@@ -102,10 +102,10 @@ export class DataContext {
   readonly users: UsersTable | undefined;
   /** The settings that CONFIG SET changed for all nodes. */
   readonly settings: SettingsTable | undefined;
-  /** The server from which the cluster replicates. Set in writes only. */
-  readonly source: SourceTable | undefined;
-  /** The replication stream for Redis replicas. Set in writes only. */
-  readonly stream: StreamTable | undefined;
+  /** The servers from which tenants replicate. Set in writes only. */
+  readonly sources: Sources | undefined;
+  /** The tenants' replication streams for Redis replicas. Set in writes only. */
+  readonly streams: Streams | undefined;
   /** The search indexes. Set in writes only. */
   readonly search: SearchCatalog | undefined;
   /** The popped elements that await their delivery. Set in writes only. */
@@ -157,10 +157,8 @@ export class DataContext {
   wall: WallOffsets = withNewOffset(NO_OFFSETS, /* offsetMs */ 0, /* logTimeMs */ 0);
   /** The random numbers of writes. The seed comes from the entry, so all nodes draw the same. */
   entryPrng: Prng;
-  /** The cluster replicates from another server, so its own clients may not change data. */
-  isReplica = false;
-  /** Receives the effects of commands while Redis-protocol replicas are attached. */
-  effects: EffectsView | undefined;
+  /** Receives the effects of commands while any tenant has a stream for Redis replicas. */
+  tenantEffects: TenantEffects | undefined;
   /**
    * Set while expired data await their deletion. Deletes those among the keys of a write, with
    * their events, so that the write does not replace them silently.
@@ -202,7 +200,7 @@ export class DataContext {
   /** The changed key that woke the blocked command; undefined at the command's first run. */
   wokenBy: Bytes | undefined;
   /**
-   * The command comes from the server from which the cluster replicates. That server deletes
+   * The command comes from the server from which the tenant replicates. That server deletes
    * expired keys itself, so no key counts as expired for its commands.
    */
   isFromSource = false;
@@ -215,6 +213,8 @@ export class DataContext {
   isInScript = false;
   /** Whether the current command is a read that a script calls for a client of this node. */
   isOwnScriptRead = false;
+  /** Whether a client of this node waits for the current command. */
+  #hasClient = false;
   /** Whether the store had no space for more data when the client called the running script. */
   isFull = false;
   /**
@@ -244,8 +244,8 @@ export class DataContext {
       readonly scripting?: ScriptSurroundings;
       readonly users?: UsersTable;
       readonly settings?: SettingsTable;
-      readonly source?: SourceTable;
-      readonly stream?: StreamTable;
+      readonly sources?: Sources;
+      readonly streams?: Streams;
       readonly search?: SearchCatalog;
       readonly held?: HeldView;
       readonly tenants?: TenantsTable;
@@ -259,8 +259,8 @@ export class DataContext {
     this.scripting = metadata.scripting;
     this.users = metadata.users;
     this.settings = metadata.settings;
-    this.source = metadata.source;
-    this.stream = metadata.stream;
+    this.sources = metadata.sources;
+    this.streams = metadata.streams;
     this.search = metadata.search;
     this.held = metadata.held;
     this.tenants = metadata.tenants ?? new TenantsTable();
@@ -273,6 +273,16 @@ export class DataContext {
   /** The tenant of the selected database. */
   get tenant(): Tenant {
     return this.tenants.of(tenantOf(this.db));
+  }
+
+  /** Whether the tenant replicates from another server, so that its clients may not change data. */
+  get isReplica(): boolean {
+    return this.sources !== undefined && this.sources.isFollowing(tenantOf(this.db));
+  }
+
+  /** Receives the effects of commands while the tenant has a stream for Redis replicas. */
+  get effects(): EffectsView | undefined {
+    return this.tenantEffects?.of(this.db);
   }
 
   /** How many databases the default tenant has. */
@@ -350,6 +360,7 @@ export class DataContext {
     this.deepestFirst = client !== undefined && client.deepestFirst;
     this.keyUseElsewhere = client?.keyUseElsewhere;
     this.callObserver = callObserver;
+    this.#hasClient = client !== undefined;
     this.replyBytesLeft = Infinity;
     this.seenExpireAtMs = NO_EXPIRY;
     this.dueSeen = false;
@@ -581,11 +592,27 @@ export class DataContext {
     this.ops.work.spendOfTenant(db, TENANT_UNITS.lookup);
     const found = this.#unlessExpired(db, key, record);
     if (!this.isLocal && !this.isOwnScriptRead) return found;
-    const event = found === undefined ? "misses" : "hits";
-    this.lookups[event]++;
-    this.countEvent(db, event);
+    this.#countRead(db, found !== undefined);
     if (found === undefined && this.isLocal) this.notifier?.("miss", "keymiss", key, db);
     return found;
+  }
+
+  /**
+   * Counts the keyspace hits and misses of a write before it runs, on its client's node. It must
+   * not charge work or change the context, because other nodes skip it.
+   */
+  countReadKeys({ readKeys }: DataCommand, argv: readonly Bytes[]): void {
+    if (readKeys === undefined || !this.#hasClient || this.isLocal) return;
+    for (const key of readKeys(argv)) {
+      const record = this.ops.findWithoutUse(this.db, key);
+      this.#countRead(this.db, record !== undefined && !this.hasExpired(record.expireAtMs));
+    }
+  }
+
+  #countRead(db: number, isHit: boolean): void {
+    const event = isHit ? "hits" : "misses";
+    this.lookups[event]++;
+    this.countEvent(db, event);
   }
 
   /** `findWithoutUse` that is not counted as a read and sends no event for a missing key. */
@@ -629,7 +656,7 @@ export class DataContext {
     const { ops } = this;
     if (!this.isLiving(listed)) return false;
     if (listed.type !== "hash" || ops.sizeWithFieldExpiry(db) === 0) return true;
-    return ops.nextExpiryMs() > this.nowMs ||
+    return ops.nextExpiryMs(db) > this.nowMs ||
       this.#unlessExpired(db, listed.key, ops.findWithoutUse(db, listed.key)) !== undefined;
   }
 

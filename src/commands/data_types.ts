@@ -1,17 +1,11 @@
-import { mapped } from "../base/arrays.ts";
-import type { Bytes } from "../base/bytes.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
 import { NO_EXPIRY } from "../storage/redis_operations.ts";
-import { ID_MAX, ID_ZERO } from "../storage/streams/id.ts";
 import type { StreamContents } from "../storage/streams/types.ts";
 import type { ModuleTypeName } from "../storage/types.ts";
 import { dueMs, expiryAt, type WallOffsets } from "../storage/wall_offsets.ts";
 import { isModuleType, moduleType } from "./module_types.ts";
 import { shiftGroups } from "./rdb/stream_write.ts";
 import type { DumpedValue } from "./rdb/value.ts";
-
-/** Estimates the memory of a collection in bytes from its elements, each as a list of its parts. */
-export type MemoryEstimate = (elements: Iterable<readonly (Bytes | number)[]>) => number;
 
 /**
  * The operations that type-independent commands need from each type. Collections store log time and
@@ -22,8 +16,6 @@ interface DataType<T extends CollectionType> {
   dump(collection: Collections[T], wall: WallOffsets): DumpedValue & { type: T };
   /** Fills an empty collection with the elements of a dumped value. */
   fill(collection: Collections[T], value: DumpedValue & { type: T }, wall: WallOffsets): void;
-  /** The value's share of MEMORY USAGE. */
-  memoryBytes(collection: Collections[T], estimate: MemoryEstimate): number;
 }
 
 /** Redis's own types, except the string, whose value is in the record of its key. */
@@ -31,18 +23,14 @@ const CORE_TYPES: { readonly [T in Exclude<CollectionType, ModuleTypeName>]: Dat
   list: {
     dump: (list) => ({ type: "list", items: [...list.values(0)] }),
     fill: (list, { items }) => list.append(items),
-    memoryBytes: (list, estimate) => estimate(mapped(list.values(0), (item) => [item])),
   },
   set: {
     dump: (set) => ({ type: "set", items: [...set.members()] }),
     fill: (set, { items }) => set.addAll(items),
-    memoryBytes: (set, estimate) => estimate(mapped(set.members(), (member) => [member])),
   },
   zset: {
     dump: (zset) => ({ type: "zset", members: [...zset.range(0, Infinity)] }),
     fill: (zset, { members }) => zset.setAll(members),
-    memoryBytes: (zset, estimate) =>
-      estimate(mapped(zset.range(0, zset.size - 1), ({ name, score }) => [name, score])),
   },
   hash: {
     dump: (hash, wall) => ({
@@ -61,8 +49,6 @@ const CORE_TYPES: { readonly [T in Exclude<CollectionType, ModuleTypeName>]: Dat
             : { ...field, expireAtMs: expiryAt(wall, field.expireAtMs) }
         ),
       ),
-    memoryBytes: (hash, estimate) =>
-      estimate(mapped(hash.entries(), ([name, { value }]) => [name, value])),
   },
   stream: {
     dump: (stream, wall) => ({
@@ -70,8 +56,6 @@ const CORE_TYPES: { readonly [T in Exclude<CollectionType, ModuleTypeName>]: Dat
       contents: shiftTimes(stream.contents(), wall.offsetMs),
     }),
     fill: (stream, { contents }, wall) => stream.assign(shiftTimes(contents, -wall.offsetMs)),
-    memoryBytes: (stream, estimate) =>
-      estimate(mapped(stream.range(ID_ZERO, ID_MAX), ({ words }) => words)),
   },
 };
 
@@ -86,7 +70,6 @@ function moduleDataType(name: ModuleTypeName): DataType<ModuleTypeName> {
   return {
     dump: (value) => ({ type: name, contents: type.dump(value) }),
     fill: (value, { contents }) => type.fill(value, contents),
-    memoryBytes: (value) => type.memoryBytes(value),
   };
 }
 

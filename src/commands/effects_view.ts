@@ -11,9 +11,17 @@ export type Replicated = Pick<
   "name" | "rewrite" | "changesExpiryOnly" | "changesFunctions"
 >;
 
+/** The streams of the tenants that have Redis replicas. */
+export interface TenantEffects {
+  /** The stream of the tenant that a database belongs to, if it has one. */
+  of(db: number): EffectsView | undefined;
+  /** A command of the log has finished, including all commands that it called. */
+  endCommand(context: DataContext): void;
+}
+
 /**
- * Builds the replication stream for Redis replicas. It receives each write command that runs,
- * including those that scripts and EXEC run.
+ * Builds one tenant's stream for Redis replicas. It receives each write command that runs in the
+ * tenant, including those that scripts and EXEC run.
  */
 export interface EffectsView {
   /** Reports that a command has run in this database. */
@@ -24,16 +32,14 @@ export interface EffectsView {
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void;
-  /** A command of the log has finished, including all commands that it called. */
-  endCommand(context: DataContext): void;
   /**
    * Replaces the commands that replicas would receive for a key's changes so far with `commands`.
    */
   replace(db: number, key: Bytes, commands: readonly (readonly Bytes[])[]): void;
   /** The running command has trimmed this entry from its stream by DELREF or ACKED. */
   onEntryTrimmed(id: StreamId): void;
-  /** The stream cannot express a change in this database, so replicas need a full sync. */
-  cannotReplicate(db: number, reason: string): void;
+  /** The stream cannot express a change, so replicas need a full sync. */
+  cannotReplicate(reason: string): void;
   /**
    * Whether a rewrite may build `bytes` of commands. If not, replicas need a full sync. The size
    * must be the same on every node.
@@ -56,7 +62,11 @@ export function withEffects<R extends Reply | Waiting>(
   if (effects === undefined) return run();
   context.hasSeenExpired = false;
   const reply = run();
-  // The memory is not counted, because not every node builds the replication stream.
-  context.ops.work.memory.uncounted(() => effects.onCommandRun(context, db, command, argv, reply));
+  // The memory is not counted, because not every node builds the replication stream. Neither is a
+  // tenant's work, because a replica must not make a write exceed `max-work`.
+  const { work } = context.ops;
+  const report = () => effects.onCommandRun(context, db, command, argv, reply);
+  if (work.isCalibrated) work.unmetered(report);
+  else work.memory.uncounted(report);
   return reply;
 }

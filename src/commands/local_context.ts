@@ -1,7 +1,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
 import type { AclView } from "./acl/log_view.ts";
-import type { ClientView, TrackingOptions } from "./client_view.ts";
+import type { ClientView, ClusterMode, TrackingOptions } from "./client_view.ts";
 import type { DataContext } from "./data_context.ts";
 import type { PubSubView } from "./pubsub/view.ts";
 import type { Aggregation } from "./search/aggregate/aggregation.ts";
@@ -12,6 +12,7 @@ import type { ClusterView } from "./server/cluster_view.ts";
 import type { HotKeysView } from "./server/hot_keys_view.ts";
 import type { ShardsView } from "./shards_view.ts";
 import type { TenantsView } from "./tenants/view.ts";
+import type { TenantId } from "../storage/databases.ts";
 
 /** The master names of this cluster for clients of Redis Sentinel. */
 export interface SentinelView {
@@ -147,6 +148,16 @@ export type RoleView =
     readonly offset: number;
   };
 
+/** What INFO needs to know of the client. */
+export interface InfoAsker {
+  /** Whether the client is behind a proxy. */
+  readonly isProxied?: boolean;
+  /** Absent if the node asks itself. */
+  readonly mode?: ClusterMode;
+  /** The tenant that the replication section describes. Absent: the default tenant. */
+  readonly tenant?: TenantId;
+}
+
 /** What a command may read and do on this node. Each tenant has its own view. */
 export interface NodeView {
   /** Unix time in microseconds. */
@@ -181,7 +192,7 @@ export interface NodeView {
     argv: readonly Bytes[],
   ): Promise<readonly NodeAnswer[]> | undefined;
   /** The text of INFO for these sections in lower case ("all", "everything", "default", names). */
-  info(sections: readonly string[], isProxied?: boolean): Bytes;
+  info(sections: readonly string[], asker?: InfoAsker): Bytes;
   /** The value of `search-max-search-results`. */
   searchResultsMax(): number;
   /** The names and values of the configuration parameters that match a glob pattern. */
@@ -211,7 +222,7 @@ export interface NodeView {
   /** Enables or disables the background deletion of expired keys while this node is the leader. */
   setActiveExpire(on: boolean): void;
   /** Makes all data durable and clears the caches, for DEBUG RELOAD. */
-  reload(): void;
+  reload(dropsFilters: boolean): void;
   /** Blocks the event loop of this node, as DEBUG SLEEP does. */
   sleepBlocking(milliseconds: number): void;
   readonly role: RoleView;
@@ -247,8 +258,9 @@ export interface NodeView {
   migrate(db: number, request: MigrateRequest): Promise<Reply>;
   /**
    * CLIENT PAUSE: delays the writes, or all commands, of all clients for a time; 0 ends the pause.
+   * With a named `tenant`, it concerns only the clients of that tenant.
    */
-  pauseClients(timeoutMs: number, mode: "write" | "all"): void;
+  pauseClients(timeoutMs: number, mode: "write" | "all", tenant?: TenantId): void;
   /** CLIENT TRACKING. */
   readonly tracking: {
     enable(client: ClientView, options: TrackingOptions): void;

@@ -23,7 +23,9 @@ export function noopReplyOf(
   if (command.runsScript) return tryScript(context, command, argv);
   const reply = command.noopReply?.(context, argv);
   // An expired key must be deleted through the log, so the write is not a no-op.
-  return context.hasSeenExpired ? undefined : reply;
+  if (reply === undefined || context.hasSeenExpired) return undefined;
+  context.countReadKeys(command, argv);
+  return reply;
 }
 
 function tryScript(

@@ -8,8 +8,8 @@ import { commandAt } from "./since.ts";
 import { runMetered } from "./tenants/metered.ts";
 
 /**
- * The error for a client's logged write if the cluster is a replica of a Redis server. Admission
- * checks this too, but the cluster may have become a replica since then.
+ * The error for a client's logged write if its tenant is a replica of a Redis server. Admission
+ * checks this too, but the tenant may have become a replica since then.
  */
 export function refusalAtReplica(
   context: DataContext,
@@ -28,6 +28,7 @@ export function runCommand(
   if (context.expireKeysOf !== undefined && command.path === "write" && !context.isLocal) {
     context.expireKeysOf(command, argv);
   }
+  context.countReadKeys(command, argv);
   if (context.effects === undefined) return runHandler(context, command, argv);
   return withEffects(context, command, argv, () => runHandler(context, command, argv));
 }

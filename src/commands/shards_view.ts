@@ -1,11 +1,15 @@
 import type { Bytes } from "../base/bytes.ts";
-import type { SlotRange } from "../base/slots.ts";
+import { hasSlot, type SlotRange, SLOTS } from "../base/slots.ts";
 import type { Reply } from "../resp/reply.ts";
 import type { Move, ShardId, ShardNode } from "../storage/metadata/shard_state.ts";
+import { isSpreadBlock, type Placement } from "../base/placement.ts";
 import type { ShardTable } from "../storage/metadata/shards.ts";
 import type { ClusterStatus, Problem } from "./server/cluster_view.ts";
 
 export type { Move, ShardId };
+
+/** The LIB-NAME of the command line's connections to shards, which ignore `cluster-enabled`. */
+export const TOOLS_LIBRARY_NAME = "balsa";
 
 /** Slots that are to move to a shard. */
 export interface MoveRequest {
@@ -22,7 +26,10 @@ export interface Replacement {
 /** One shard in RAFT.SHARD STATUS. */
 export interface ShardStatus {
   readonly id: ShardId;
+  /** The shard's slots of the default tenant. */
   readonly slots: readonly SlotRange[];
+  /** Its slots of all tenants. Absent with one shard, and from a shard of 0.9.0. */
+  readonly allSlots?: readonly SlotRange[];
   /** The last known members, if the shard does not answer. */
   readonly members: readonly ShardNode[];
   /** Why the shard does not answer. If set, the fields below are absent. */
@@ -37,6 +44,8 @@ export interface ShardStatus {
   readonly bytes?: number;
   /** Whether the shard is still deleting the keys of slots that it does not own. */
   readonly isPurging?: boolean;
+  /** The names of its tenants that follow another server, and so cannot move. */
+  readonly followingTenants?: readonly string[];
   /** The shard's unfinished moves to other shards. */
   readonly moves?: readonly (Move & { readonly sentKeys: number; readonly sentBytes: number })[];
 }
@@ -49,6 +58,20 @@ export interface ShardsStatus {
   readonly shards: readonly ShardStatus[];
   /** Problems between shards. The problems of a single shard are in its `status`. */
   readonly problems: readonly Problem[];
+  /** Absent with one shard, and until all shards have upgraded from 0.9.0. */
+  readonly placement?: Placement;
+  /** The block of slots of each tenant, the default one first. Absent with one shard. */
+  readonly tenants?: readonly { readonly name: string; readonly block: number }[];
+}
+
+/** The reply of RAFT.SHARD DEPENDENTS, as JSON: what spreading a tenant would end. */
+export interface Dependents {
+  /** Its connections that have not asked for the slots, and so may not be Cluster clients. */
+  readonly clients: number;
+  readonly replicas: number;
+  readonly indexes: number;
+  readonly isFollowing: boolean;
+  readonly hasFeedReaders: boolean;
 }
 
 /** The reply of RAFT.SHARD FIX, as JSON: the slots that the shard has claimed. */
@@ -61,7 +84,7 @@ export interface Fix {
 
 /** The shards of the cluster, as commands see them. No promise rejects. */
 export interface ShardsView {
-  readonly table: Pick<ShardTable, "state" | "isSharded">;
+  readonly table: Pick<ShardTable, "state" | "isSharded" | "isSpread" | "homeOf" | "baseOf">;
   /** Whether this cluster serves no keys because it waits to be added as a shard. */
   readonly waitsToBeAdded: boolean;
   status(): Promise<ShardsStatus>;
@@ -75,6 +98,12 @@ export interface ShardsView {
   fix(): Promise<Reply>;
   /** Copies the users, functions and compared parameters of this shard to all other shards. */
   sync(): Promise<Reply>;
+  /** Lets a tenant's slots move separately. Only with `isForced` does that end any feature. */
+  spread(tenant: number, isForced: boolean): Promise<Reply>;
+  /** Makes rebalances leave the default tenant whole. */
+  keepDefaultWhole(): Promise<Reply>;
+  /** Resolves to the JSON of the `Dependents` of a whole tenant. */
+  dependents(tenant: number): Promise<Reply>;
   /** A page of `[next cursor, [slot, keys, bytes, …]]` for this shard's keys, as with SCAN. */
   sizes(cursor: Bytes): Reply;
   /** Queues moves from this shard. */
@@ -84,7 +113,12 @@ export interface ShardsView {
   publish(tenant: number, channel: Bytes, payload: Bytes): void;
 }
 
-/** A shard as messages and tables name it. */
-export function shortShardId(id: ShardId): string {
-  return id.slice(0, 8);
+/** The names of the whole tenants that live in these slots. */
+export function wholeTenantNames(
+  { placement, tenants = [] }: Pick<ShardsStatus, "placement" | "tenants">,
+  slots: readonly SlotRange[],
+): string[] {
+  return tenants
+    .filter(({ block }) => !isSpreadBlock(placement, block) && hasSlot(slots, block * SLOTS))
+    .map(({ name }) => name);
 }

@@ -7,6 +7,7 @@ import { bitfieldCommands } from "./bitmaps/bitfield.ts";
 import { bitmapCommands } from "./bitmaps/bitmap.ts";
 import { connectionCommands } from "./connection/hello_auth_select.ts";
 import { clusterCommands } from "./discovery/cluster.ts";
+import { clusterScanCommand } from "./discovery/cluster_scan.ts";
 import { sentinelCommand } from "./discovery/sentinel.ts";
 import { dumpCommands } from "./keys/dump.ts";
 import { restorePartCommand } from "./keys/rebuild.ts";
@@ -39,6 +40,7 @@ import { MODULE_TYPES } from "./module_types.ts";
 import { objectCommands } from "./keys/object.ts";
 import { pubsubCommands } from "./pubsub/pubsub.ts";
 import { raftCommands } from "./server/raft.ts";
+import { withReadKeys } from "./read_keys.ts";
 import { scanCommands } from "./keys/scan.ts";
 import { scanNamesCommands } from "./keys/scan_names.ts";
 import type { CommandTable } from "./scripting/calls.ts";
@@ -89,6 +91,7 @@ const GROUPS: readonly (readonly Command[])[] = [
   [tenantCommand, shardCommand],
   [sentinelCommand],
   clusterCommands,
+  [clusterScanCommand],
   pubsubCommands,
   transactionCommands,
   stringCommands,
@@ -147,7 +150,7 @@ const table = new Map<string, Command>();
 for (const group of GROUPS) {
   for (const command of group) {
     assert(!table.has(command.name), `two commands named ${command.name}`);
-    table.set(command.name, withUniformShape(withEarlierVersions(command)));
+    table.set(command.name, withUniformShape(withEarlierVersions(withReadKeys(command))));
   }
 }
 

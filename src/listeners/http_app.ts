@@ -4,6 +4,8 @@ import { isTemporary, type Separation } from "../server/admission/separation.ts"
 import type { HttpCounts } from "../server/metrics/metrics.ts";
 import { consoleApiRoutes } from "./console/api.ts";
 import { restoreRoutes } from "./console/restore_routes.ts";
+import { HostedStreams } from "./event_streams/hosted_streams.ts";
+import { LocalSources } from "./event_streams/local_sources.ts";
 import { eventRoutes, keepEventSourceRetrying, streamRouteOf } from "./event_streams/routes.ts";
 import { splitTarget, withoutTrailingSlash } from "./http/arguments.ts";
 import { backupRoutes } from "./http/backup_routes.ts";
@@ -53,7 +55,10 @@ export class HttpApp {
     getPath: (request, { env } = {}) => routePathOf(env?.incoming?.target ?? targetOf(request)),
   });
   readonly counts: HttpCounts;
+  /** The event streams of the clients of other shards' nodes. */
+  readonly hosted: HostedStreams;
   readonly #parts: HttpParts;
+  readonly #sources: LocalSources;
   /** The methods of each path that has a route of its own, for the header Allow. */
   readonly #methodsByPath = new Map<string, string>();
   /** Called when no request is left. Empty until a stop. */
@@ -64,6 +69,10 @@ export class HttpApp {
   constructor(executor: HttpExecutor, options: HttpOptions) {
     this.#parts = httpParts(executor, options);
     this.counts = this.#parts.counts;
+    const { streams, budget: { messages } } = this.#parts;
+    const waitingCharsMax = () => options.subscriberBytesMax?.() || OUTPUT_LIMIT_BYTES;
+    const sources = this.#sources = new LocalSources({ executor, waitingCharsMax, messages });
+    this.hosted = new HostedStreams({ executor, sources, streams, messages });
     this.#addPublicRoutes(options);
     this.hono.use(authenticate(this.#parts.senders, executor));
     this.#addAuthenticatedRoutes(options);
@@ -92,8 +101,7 @@ export class HttpApp {
     this.#mount(backupRoutes(parts));
     this.#mount(restoreRoutes(parts, options.restores));
     this.#mount(tenantRoutes(parts));
-    const waitingCharsMax = () => options.subscriberBytesMax?.() || OUTPUT_LIMIT_BYTES;
-    this.#mount(eventRoutes({ ...parts, waitingCharsMax, messages: budget.messages }));
+    this.#mount(eventRoutes({ ...parts, sources: this.#sources, messages: budget.messages }));
     this.#mount(consoleApiRoutes({ ...parts, services: options.console }));
     this.#mount(jsonCommandRoutes(requests, options.console !== undefined));
     // Any other path is a command.
@@ -125,6 +133,7 @@ export class HttpApp {
   /** Ends the event streams that cannot move. Resolves when all earlier requests are answered. */
   stop(): Promise<void> {
     this.#parts.streams.close();
+    this.hosted.stop();
     this.#parts.cluster.stop();
     if (this.counts.inProgress === 0) return Promise.resolve();
     return new Promise((resolve) => this.#onIdle.push(resolve));

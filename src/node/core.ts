@@ -249,6 +249,10 @@ export class NodeCore {
     return this.#loop?.tenants;
   }
 
+  get storage(): NodeStorage {
+    return this.#options.storage;
+  }
+
   get shards(): Loop["shards"] | undefined {
     return this.#loop?.shards;
   }

@@ -15,7 +15,6 @@ import type { Proxies } from "../listeners/proxied/proxies.ts";
 import { RespListener } from "../listeners/resp/listener.ts";
 import { removeOldSocket, setSocketMode } from "../listeners/unix_socket.ts";
 import { err, type ErrorReply } from "../resp/reply.ts";
-import { garbageCollectionCount } from "../runtime/garbage.ts";
 import { runtimeBytes } from "../runtime/memory.ts";
 import { AuditLog } from "../server/clients/audit_log.ts";
 import { hasStarted } from "../server/cluster/readiness.ts";
@@ -28,7 +27,6 @@ import { Limits } from "../server/limits.ts";
 import { followLogLevel, REDIS_LOG_LEVELS } from "../server/log.ts";
 import type { Loop } from "../server/loop.ts";
 import { OUTPUT_FACTOR } from "../server/memory/budget.ts";
-import { Stalls } from "../server/metrics/stalls.ts";
 import { Diagnostics } from "../server/features/monitoring/diagnostics.ts";
 import { History, readHistorySource } from "../server/features/monitoring/history.ts";
 import type { InfoSources } from "../server/features/monitoring/info_sources.ts";
@@ -52,6 +50,7 @@ import { executeOn, readiness } from "./gateway/executor.ts";
 import { HttpGateway, type HttpPort } from "./gateway/gateway.ts";
 import { ShardRouter } from "./gateway/shards/router.ts";
 import { HeavyEntry } from "./heavy_entry.ts";
+import { StallWatch } from "./stall_watch.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
 import { serveProxies } from "./proxies.ts";
 import { watchRole } from "./role_changes.ts";
@@ -134,7 +133,7 @@ export class Node implements RunningServer {
   #lastSessionId = randomUint32(SYSTEM.entropy) >>> 2;
   /** Writes long replies round-robin. */
   readonly #scheduler = new OutputScheduler();
-  readonly #stalls: Stalls;
+  readonly #stalls: StallWatch;
   readonly #loopDelayMs = new Histogram(TIME_BOUNDS_MS);
   /** The longest timer delay since the last row of the metrics history was recorded. */
   #longestLateMs = 0;
@@ -215,7 +214,10 @@ export class Node implements RunningServer {
     const consolePorts = () => config.hasConsole ? this.#httpPorts : undefined;
     const { ops, directory } = storage;
     this.#heavyEntry = new HeavyEntry(directory.path, ops, logger);
-    const onWork = (lastedMs: number) => this.#heavyEntry.onWork(lastedMs);
+    const onWork = (lastedMs: number) => {
+      this.#heavyEntry.onWork(lastedMs);
+      this.#stalls.onWork(lastedMs);
+    };
     const usage = () => {
       const { user, system } = process.cpuUsage();
       const diskMs = ops.misses.blockedMs + storage.log.metrics.blockedMs;
@@ -244,19 +246,16 @@ export class Node implements RunningServer {
     this.#diagnostics = new Diagnostics(this.#limits, clock, services);
     const { slowLog, largeCommands: { requests, replies } } = this.#diagnostics;
     budget.open("slowlog", accountOf(() => [slowLog, requests, replies]));
-    this.#stalls = new Stalls({
-      workedMs: {
-        "log-io": () => storage.log.metrics.blockedMs,
-        "command": () => this.#diagnostics.slowCommandsMs,
-        "flush": () => this.#core.flushMs,
-        "expire-cycle": () => this.#core.server?.metrics.expiryMs ?? 0,
-        "eviction-cycle": () => this.#core.group?.evictionMs ?? 0,
-        "requests": () => this.#core.server?.metrics.turnsMs ?? 0,
-      },
-      collections: garbageCollectionCount,
-      onStall: (cause, durationMs) => this.#diagnostics.recordStall(cause, durationMs),
+    this.#stalls = new StallWatch({
+      core: this.#core,
+      storage,
+      diagnostics: this.#diagnostics,
+      clock,
+      logger,
+      cpuMs: () => usage().cpuMs,
     });
-    const run = async (argv: readonly Bytes[]) => (await executeOn(this.#core)([argv])).replies[0];
+    const run = async (argv: readonly Bytes[]) =>
+      (await executeOn(this.#core)([argv], { skipsCommandLogs: true })).replies[0];
     this.#peerCommands = new PeerCommands({ clock, peers, services, run });
     peers.on("figures", (from, [, ...row]) => {
       services.run(HISTORY_SERVICE, () => this.#history.addRow(from, row.map(Number)));
@@ -326,6 +325,7 @@ export class Node implements RunningServer {
     await cluster.listen();
     if (this.#storage.log.identity === undefined && !await cluster.foundAlone()) {
       await this.#listen();
+      this.#stalls.beginLogging();
       cluster.findIdentity().then(startLoop).catch((error) => this.fail(error));
       return;
     }
@@ -339,6 +339,7 @@ export class Node implements RunningServer {
     }
     if (this.#hasFailed) return await this.stopped;
     await (this.#opening = this.#listen());
+    this.#stalls.beginLogging();
     this.#opening = undefined;
   }
 
@@ -383,7 +384,8 @@ export class Node implements RunningServer {
   }
 
   /**
-   * Returns the HTTP gateway. Without an HTTP port, it is created for a proxy's first HTTP client.
+   * Returns the HTTP gateway. Without an HTTP port, it is created for the first HTTP client of a
+   * proxy, or the first event stream of another shard.
    */
   #gateway(): HttpGateway {
     if (this.#http !== undefined) return this.#http;
@@ -485,7 +487,7 @@ export class Node implements RunningServer {
       sourceSetup: { initial: this.#config.replicaOf, tls, port: () => this.respAddress.port },
       view: (loop) => this.#makeView(loop),
     });
-    this.#router.serve();
+    this.#router.serve(() => this.#gateway().app.hosted);
     this.#addTasks(this.#core.server!, this.#core.group!);
   }
 
@@ -566,7 +568,7 @@ export class Node implements RunningServer {
     this.#certificates?.stop();
     await this.#finishClients();
     connections?.migrations.stop();
-    group?.source.stop();
+    group?.sources.stop();
     this.#audit.stop();
     if (!this.#hasFailed) this.#checkFiles();
     await this.#core.backup?.finish();
@@ -684,7 +686,7 @@ export class Node implements RunningServer {
     this.#core.stop();
     this.#certificates?.stop();
     this.#core.connections?.migrations.stop();
-    this.#core.group?.source.stop();
+    this.#core.group?.sources.stop();
     await disconnected;
     await sleep(clock, 5);
     await this.#storage.abandon();

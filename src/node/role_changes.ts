@@ -2,6 +2,7 @@ import { Deadlines } from "../base/deadlines.ts";
 import type { Session } from "../server/clients/session.ts";
 import { roleOf } from "../server/cluster/role.ts";
 import { Loop } from "../server/loop.ts";
+import type { TenantId } from "../storage/databases.ts";
 
 /**
  * How long commands in progress may delay closing a connection. The delay is limited because a
@@ -28,11 +29,12 @@ export function watchRole({ group, connections }: Loop, deadlines: Deadlines): v
     const { leadership, isIsolated } = group;
     if (leadership === last.leadership && isIsolated === last.isIsolated) return forceCloseAtMs;
     last = { leadership, isIsolated };
-    const { role } = roleOf(group);
+    const roles = new Map<TenantId, Session["reportedRole"]>();
     for (const session of [...connections.sessions.values()]) {
-      if ((session.reportedRole ?? role) === role || session.hasChosenStale || session.isProxied) {
-        continue;
-      }
+      const { reportedRole, tenantId } = session;
+      if (reportedRole === undefined || session.hasChosenStale || session.isProxied) continue;
+      const role = roles.getOrInsertComputed(tenantId, () => roleOf(group, tenantId).role);
+      if (role === reportedRole) continue;
       session.reportedRole = undefined;
       session.finish();
       closingSessions.push(session);

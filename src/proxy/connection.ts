@@ -2,7 +2,14 @@ import { Buffer } from "node:buffer";
 import { assert } from "../base/assert.ts";
 import { FrameInput } from "../listeners/proxied/frames.ts";
 import { FrameOutput, StreamOutput } from "../listeners/proxied/output.ts";
-import { MAGIC, type Report, TO_NODE, TO_PROXY } from "../listeners/proxied/wire.ts";
+import {
+  jsonPayload,
+  MAGIC,
+  type Report,
+  type ShardPorts,
+  TO_NODE,
+  TO_PROXY,
+} from "../listeners/proxied/wire.ts";
 import { hostPort } from "../runtime/addresses.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 import type { HostPort } from "../transport/address.ts";
@@ -159,6 +166,11 @@ export class NodeConnection {
   /** Sets the output window: the unacknowledged bytes that the node may send on each stream. */
   setWindow(bytes: number): void {
     this.#output.writeControl({ type: TO_NODE.window, numbers: [bytes] });
+  }
+
+  setShardPorts(ports: ShardPorts | undefined): void {
+    if (ports === undefined) return;
+    this.#output.writeControl({ type: TO_NODE.shardPorts, payload: jsonPayload(ports) });
   }
 
   tick(intervalMs: number): void {

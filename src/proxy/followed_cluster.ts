@@ -24,8 +24,12 @@ export class FollowedCluster {
   /** The latest timeline that the cluster has reported. A recovery or a restore raises it. */
   #timeline = 0;
   #unservedMs = 0;
+  /** A shard that the roster has named keeps its ID. */
+  readonly #isFixed: boolean;
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, id = "") {
+    this.id = id;
+    this.#isFixed = id !== "";
     this.#logger = logger;
   }
 
@@ -35,6 +39,7 @@ export class FollowedCluster {
 
   /** Call it when a report has changed. */
   review(nodes: readonly Pick<Node, "report" | "failure">[]): void {
+    if (this.#isFixed) return;
     for (const { report } of nodes) {
       if (report === undefined || report.standing === "down" || report.standing === "unsupported") {
         continue;
@@ -59,7 +64,7 @@ export class FollowedCluster {
       // At startup, a single node is followed only if no larger cluster answers in time.
       if (voters > 1) return true;
       return !nodes.some(({ report, failure }) =>
-        (report?.voters ?? 0) > 1 ||
+        ((report?.voters ?? 0) > 1 && !report?.isFutureShard) ||
         (failure === NOT_ANSWERED_YET && this.#unservedMs < STARTUP_WAIT_MS)
       );
     }

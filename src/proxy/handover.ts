@@ -84,6 +84,11 @@ export class Handover implements LinkEvents {
     this.next.close();
   }
 
+  /** The former attempt is told the same, once it has delivered its messages. */
+  onMoved(): void {
+    this.next.close();
+  }
+
   onAttemptEnded(): void {
     this.next.close();
   }

@@ -1,5 +1,5 @@
 import type { Bytes } from "../base/bytes.ts";
-import type { StateChange } from "../listeners/proxied/wire.ts";
+import { type StateChange, WATCHED } from "../listeners/proxied/wire.ts";
 import { encodeRequest } from "../resp/encoder.ts";
 
 /** The maximum number of subscriptions that one request restores. */
@@ -34,6 +34,14 @@ export class ConnectionState {
       }
     }
     return text + this.#after;
+  }
+
+  /** Drops what is valid only in one shard. Key versions differ, so a watched key counts as changed. */
+  leaveShard(): void {
+    this.id = "";
+    if (this.#subscriptions?.get(WATCHED.request)?.size) {
+      this.#subscriptions.set(WATCHED.request, new Set([WATCHED.changed]));
+    }
   }
 
   apply(change: StateChange): void {

@@ -45,6 +45,8 @@ export interface LinkEvents {
   /** The log has recorded that the client has left. */
   onLeaveRecorded(): void;
   onAttemptEnded(ending: Ending): void;
+  /** The attempt has ended, and the client belongs to another shard: see TO_PROXY.moved. */
+  onMoved(shard: string, cursor: MessageCursor | undefined): void;
 }
 
 interface AwaitedMark {
@@ -237,6 +239,7 @@ export class Link implements StreamReader {
     } else if (type === TO_PROXY.close) this.events?.closeClient();
     else if (type === TO_PROXY.left) this.events?.onLeaveRecorded();
     else if (type === TO_PROXY.reset) this.events?.onAttemptEnded("reset");
+    else if (type === TO_PROXY.moved) this.events?.onMoved(payload.toString(), frame.cursor(0));
     else if (type === TO_PROXY.refused) {
       this.events?.onAttemptEnded(frame.flags === 1 ? "full" : "refused");
     } else if (type === TO_PROXY.subscribed) this.isSubscribed = true;

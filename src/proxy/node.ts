@@ -1,6 +1,6 @@
 import { minOf } from "../base/arrays.ts";
 import { PROXY_MOVE_MS, PROXY_SESSION_CERTAIN_MS } from "../constants.ts";
-import type { Report } from "../listeners/proxied/wire.ts";
+import type { Report, ShardPorts } from "../listeners/proxied/wire.ts";
 import { hostPort } from "../runtime/addresses.ts";
 import type { HostPort } from "../transport/address.ts";
 import { type ConnectionEvents, NodeConnection } from "./connection.ts";
@@ -70,6 +70,8 @@ export interface NodeOptions {
   readonly outside: ProxyOutside;
   /** The window for the output of each stream. */
   readonly windowBytes: () => number;
+  /** Undefined while the cluster has one shard. */
+  readonly shardPorts?: () => ShardPorts | undefined;
   /**
    * Called on each status report or failure. `resumes`: the previous log time was too old
    * (`hasRecentLogTime`), so input may have waited for this report.
@@ -210,6 +212,7 @@ export class Node implements ConnectionEvents {
       if (former !== undefined && !this.isSilent) return connection.close(SILENT);
       this.connection = connection;
       connection.setWindow(windowBytes());
+      connection.setShardPorts(this.#options.shardPorts?.());
     }
     const resumes = !this.hasRecentLogTime(nowMs);
     this.lastReportMs = nowMs;

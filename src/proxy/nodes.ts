@@ -41,9 +41,11 @@ export interface NodesOptions extends Omit<NodeOptions, "onChange"> {
   readonly usesIsolated: boolean;
   /** Called when clients may be able to continue, or should move. */
   readonly onChange: () => void;
+  /** Whether a cluster is another shard of the same sharded cluster. */
+  readonly isOtherShard?: (clusterId: string) => boolean;
 }
 
-/** The nodes that a proxy knows, and which of them its clients should use. */
+/** The nodes of one cluster or shard, and which of them its clients should use. */
 export class Nodes {
   /** The node for new attempts (a client's stream to a node); undefined if none can take them. */
   best: Node | undefined;
@@ -67,9 +69,10 @@ export class Nodes {
   /** Until `untilMs`, only subscribers and `moves` other clients may begin an attempt. */
   #hold: { readonly untilMs: number; readonly isElection: boolean; moves: number } | undefined;
 
-  constructor(options: NodesOptions) {
+  /** `clusterId`: the only cluster to follow. Default: the first that answers, and its successors. */
+  constructor(options: NodesOptions, clusterId?: string) {
     this.#options = options;
-    this.#cluster = new FollowedCluster(options.outside.logger);
+    this.#cluster = new FollowedCluster(options.outside.logger, clusterId);
   }
 
   /** "" until a node has answered. Nodes of other clusters are not used. */
@@ -88,9 +91,9 @@ export class Nodes {
 
   /** Why no node serves, in one line. */
   get reasons(): string {
-    return this.all.map((node) =>
-      this.problemOf(node) ?? `${node.name}: it has not completed the command`
-    )
+    return this.all.filter(({ report }) =>
+      report?.clusterId === this.clusterId || !this.#options.isOtherShard?.(report?.clusterId ?? "")
+    ).map((node) => this.problemOf(node) ?? `${node.name}: it has not completed the command`)
       .join("; ") || "no address is known";
   }
 
@@ -103,6 +106,8 @@ export class Nodes {
   #reasonAgainst({ report, failure, isSilent }: Node): string | undefined {
     if (report === undefined || isSilent) return (failure ?? SILENT).reason;
     if (this.clusterId !== "" && report.clusterId !== this.clusterId) {
+      if (this.#options.isOtherShard?.(report.clusterId)) return undefined;
+      if (report.isFutureShard) return report.reason;
       return "it belongs to another cluster: restart the proxy to use that";
     }
     const reason = report.reason || (report.isFull ? FULL.reason : failure?.reason);

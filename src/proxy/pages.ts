@@ -4,6 +4,7 @@ import type { Buffer } from "node:buffer";
 import { minOf } from "../base/arrays.ts";
 import { type Bytes, utf8Encode } from "../base/bytes.ts";
 import type { Nodes } from "./nodes.ts";
+import type { ShardNodes } from "./shard_nodes.ts";
 import { errorResponse, httpResponse } from "./refusals.ts";
 
 const OWN_REQUEST = /^(GET|HEAD) \/(health|ready|metrics)\/?[ ?]/;
@@ -29,7 +30,10 @@ export interface CertificateStatus {
 }
 
 export interface PageSources {
+  /** The nodes at which a new client begins. */
   readonly nodes: Nodes;
+  readonly shards: Pick<ShardNodes, "listed" | "problems">;
+  readonly portProblems: readonly string[];
   readonly counts: ProxyCounts;
   readonly clients: number;
   readonly heldBytes: number;
@@ -57,7 +61,9 @@ function responseOf(page: string, sources: PageSources): Bytes {
   if (page === "metrics") {
     return httpResponse("200 OK", "text/plain; version=0.0.4", metricsOf(sources));
   }
-  if (page === "health") { for (const node of nodes.all) node.tryNewConnection(VERIFIED_MS); }
+  if (page === "health") {
+    for (const node of listedNodes(sources)) node.tryNewConnection(VERIFIED_MS);
+  }
   const isStopping = page === "ready" && sources.isDraining;
   if (isStopping || !sources.isReady) {
     const reason = isStopping ? "the proxy stops" : `no node serves (${nodes.reasons})`;
@@ -71,7 +77,21 @@ function responseOf(page: string, sources: PageSources): Bytes {
 }
 
 /** Problems that may stop a working proxy later, for example after a failover. */
-export function problemsOf({ nodes, certificates }: PageSources): string[] {
+export function problemsOf({ nodes, shards, portProblems, certificates }: PageSources): string[] {
+  const serving = shards.listed.filter((each) => each.isServing || each === nodes);
+  return [
+    ...nodes.isServing ? shards.problems : [],
+    ...serving.flatMap(failoverProblems),
+    ...portProblems,
+    ...certificates.flatMap(({ problems }) => problems),
+  ];
+}
+
+function listedNodes({ shards }: PageSources): Nodes["all"] {
+  return shards.listed.flatMap(({ all }) => all);
+}
+
+function failoverProblems(nodes: Nodes): string[] {
   const voters = nodes.best?.report?.voters ?? 0;
   const serving = countOf(nodes.all.filter(({ serves, report }) => serves && !report!.isReplica));
   const tooFew = serving < voters;
@@ -79,26 +99,26 @@ export function problemsOf({ nodes, certificates }: PageSources): string[] {
   return [
     ...tooFew ? [`only ${serving} of ${voters} voters could serve this proxy in a failover`] : [],
     ...relevantNodes.flatMap((node) => nodes.problemOf(node) ?? []),
-    ...certificates.flatMap(({ problems }) => problems),
   ];
 }
 
 /** Counts distinct nodes, because a node may have several addresses. */
 function countOf(nodes: Nodes["all"]): number {
-  return new Set(nodes.map(({ report }) => report!.nodeId)).size;
+  return new Set(nodes.map(({ report }) => `${report!.clusterId} ${report!.nodeId}`)).size;
 }
 
 function metricsOf(sources: PageSources): string {
-  const { nodes, counts, clients, heldBytes, certificates } = sources;
+  const { counts, clients, heldBytes, certificates } = sources;
+  const nodes = listedNodes(sources);
   const expiresMs = minOf(certificates.map((each) => each.expiresMs), Infinity);
-  const bulk = nodes.all.reduce(
+  const bulk = nodes.reduce(
     (sum, { connection }) => sum + (connection?.bulkConnections ?? 0),
     0,
   );
   const rows: readonly (readonly [name: string, value: number, help: string])[] = [
     ["clients", clients, "Open connections of clients"],
     ["buffered_bytes", heldBytes, "Unanswered requests and unread replies"],
-    ["serving_nodes", countOf(nodes.all.filter(({ serves }) => serves)), "Nodes that can serve"],
+    ["serving_nodes", countOf(nodes.filter(({ serves }) => serves)), "Nodes that can serve"],
     ["bulk_connections", bulk, "Further connections to distant nodes, for large values"],
     ["problems", problemsOf(sources).length, "Problems that /health lists"],
     [

@@ -3,7 +3,10 @@ import { Buffers } from "./buffers.ts";
 import { Handovers } from "./handover.ts";
 import { ownResponse, type PageSources, problemsOf, ProxyCounts } from "./pages.ts";
 import { type ClientInfo, Relay, type RelayOptions } from "./relay.ts";
-import { Nodes, type Route } from "./nodes.ts";
+import type { Node } from "./node.ts";
+import type { Nodes, Route } from "./nodes.ts";
+import { ShardNodes } from "./shard_nodes.ts";
+import type { ShardPorts } from "../listeners/proxied/wire.ts";
 import type { ProxyOutside } from "./outside.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 
@@ -23,7 +26,11 @@ export interface ProxySettings extends Pick<RelayOptions, "requestTimeoutMs" | "
 
 /** A proxy without its listeners: the nodes, and a relay for each client. */
 export class ProxyCore implements PageSources {
-  readonly nodes: Nodes;
+  readonly shards: ShardNodes;
+  /** Called when shards were added or removed. */
+  onRosterChanged: () => void = () => {};
+  /** Why some shards have no port for Cluster clients. */
+  portProblems: readonly string[] = [];
   readonly counts: ProxyCounts = new ProxyCounts();
   isDraining = false;
   hasMetricsPort = false;
@@ -31,6 +38,7 @@ export class ProxyCore implements PageSources {
   /** Blocked clients are in the order in which they blocked, so that they move in that order. */
   readonly #relays = new Set<Relay>();
   readonly #options: RelayOptions & ProxySettings;
+  #shardPorts: ShardPorts | undefined;
   #timer: Timer | undefined;
   #loggedCounts = new ProxyCounts();
   #hasServedHttp = false;
@@ -52,20 +60,22 @@ export class ProxyCore implements PageSources {
     const buffers = new Buffers({
       limitBytes: bufferBytes,
       holders: this.#relays,
-      onWindow: (bytes) => this.nodes.all.forEach(({ connection }) => connection?.setWindow(bytes)),
+      onWindow: (bytes) => this.allNodes.forEach(({ connection }) => connection?.setWindow(bytes)),
       drop,
     });
-    this.nodes = new Nodes({
+    this.shards = new ShardNodes({
       outside,
       route,
       usesIsolated: route === "nearest" || consistency?.startsWith("stale") === true,
       windowBytes: () => buffers.windowBytes,
+      shardPorts: () => this.#shardPorts,
       onChange: reviewSoon,
+      onRosterChanged: () => this.onRosterChanged(),
     });
     this.#options = {
       ...settings,
       outside,
-      nodes: this.nodes,
+      shards: this.shards,
       counts: this.counts,
       handovers: new Handovers(),
       ownResponse: (request) => {
@@ -80,6 +90,21 @@ export class ProxyCore implements PageSources {
       onEnded: (relay) => this.#relays.delete(relay),
     };
     this.#timer = outside.clock.after(0, () => this.#tick());
+  }
+
+  /** The nodes at which a new client begins. With one shard, these are all nodes. */
+  get nodes(): Nodes {
+    return this.shards.entry;
+  }
+
+  get allNodes(): Node[] {
+    return this.shards.all.flatMap(({ all }) => all);
+  }
+
+  /** Tells the nodes which addresses they give to this proxy's Cluster clients. */
+  setShardPorts(ports: ShardPorts): void {
+    this.#shardPorts = ports;
+    for (const { connection } of this.allNodes) connection?.setShardPorts(ports);
   }
 
   get clients(): number {
@@ -119,14 +144,14 @@ export class ProxyCore implements PageSources {
 
   stop(): void {
     this.#timer?.cancel();
-    this.nodes.stop();
+    this.shards.stop();
     for (const relay of this.#relays) relay.drop();
   }
 
   #tick(): void {
     const { outside: { clock }, handovers } = this.#options;
     const nowMs = clock.monotonicMs();
-    this.nodes.tick(TICK_MS);
+    this.shards.tick(TICK_MS);
     this.#options.buffers.tick(TICK_MS);
     handovers.tick();
     for (const relay of this.#relays) relay.tick(TICK_MS, nowMs);
@@ -147,7 +172,8 @@ export class ProxyCore implements PageSources {
     const connections = this.counts.moves - this.#loggedCounts.moves;
     this.#loggedCounts = { ...this.counts };
     if (connections > 0) {
-      const reasons = this.nodes.all.flatMap((node) => this.nodes.problemOf(node) ?? []).join("; ");
+      const reasons = this.shards.listed
+        .flatMap((nodes) => nodes.all.flatMap((node) => nodes.problemOf(node) ?? [])).join("; ");
       logger.info("node unreachable: moving connections to another node", { connections, reasons });
     }
     const { isServing } = this.nodes;

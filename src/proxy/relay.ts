@@ -39,6 +39,7 @@ import { ConnectionState } from "./kept_state.ts";
 import { type Ending, Link, type LinkEvents } from "./link.ts";
 import { type Node, PATIENCE_MS_MAX, RANK } from "./node.ts";
 import type { Nodes } from "./nodes.ts";
+import type { ShardNodes } from "./shard_nodes.ts";
 import type { ProxyOutside } from "./outside.ts";
 import type { ProxyCounts } from "./pages.ts";
 import { asksForEvents, SEARCHED_BYTES_MAX } from "../listeners/http/protocol/event_request.ts";
@@ -92,14 +93,16 @@ const STALE_READS_MS = 2000;
 const UNTRACKED_MS = 2000;
 /** A client with a fixed timeout gets its error this much earlier, to allow for the network. */
 const BEFORE_TIMEOUT_MS = 500;
+/** A request that has waited this long for a shard without a leader is offered to another shard. */
+const OTHER_SHARD_MS = 1000;
 const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
-export type ClientInfo = Pick<Hello, "protocol" | "client" | "port">;
+export type ClientInfo = Pick<Hello, "protocol" | "client" | "port" | "front">;
 
 /** What all relays of a proxy share. */
 export interface RelayOptions {
   readonly outside: ProxyOutside;
-  readonly nodes: Nodes;
+  readonly shards: ShardNodes;
   readonly buffers: Buffers<Relay>;
   readonly counts: ProxyCounts;
   readonly handovers: Handovers;
@@ -132,6 +135,12 @@ export class Relay implements LinkEvents, MemoryHolder {
   readonly #name: string;
   readonly #input = new StreamBuffer();
   readonly #state = new ConnectionState();
+  /** The nodes of the client's shard. */
+  #nodes: Nodes;
+  /** Whether another shard has named this one, and this one has not answered a request since. */
+  #isRedirected = false;
+  /** The shard that a node has named, while the proxy does not know that shard yet. */
+  #awaitedShard: string | undefined;
   #link: Link | undefined;
   #handover: Handover | undefined;
   #attempts = 0;
@@ -165,6 +174,8 @@ export class Relay implements LinkEvents, MemoryHolder {
   #flags = 0;
   /** The latest log position that the client's replies may reflect. */
   #position = 0;
+  /** The cluster whose log that position is in. */
+  #positionCluster = "";
   /** Up to where a subscriber has received messages. */
   #delivered: MessageCursor = LOG_START;
   /** When the oldest unanswered request began to wait, on the monotonic clock. */
@@ -194,6 +205,7 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   constructor(socket: StreamSocket, clientInfo: ClientInfo, options: RelayOptions) {
     this.#options = options;
+    this.#nodes = options.shards.entry;
     this.#client = new Client(socket);
     this.#clientInfo = clientInfo;
     this.#name = options.outside.randomName();
@@ -219,6 +231,11 @@ export class Relay implements LinkEvents, MemoryHolder {
   /** Whether the client's connection is closed. The relay may still have to inform the log. */
   get #isClosed(): boolean {
     return this.#phase === "leaving" || this.#phase === "over";
+  }
+
+  /** How far the client has seen the log of its present shard. */
+  get #seenPosition(): number {
+    return this.#positionCluster === this.#clusterId ? this.#position : 0;
   }
 
   get #isSubscribed(): boolean {
@@ -251,7 +268,8 @@ export class Relay implements LinkEvents, MemoryHolder {
    * leaves a failed node. Call it regularly.
    */
   tick(intervalMs: number, nowMs: number): void {
-    const { nodes, requestTimeoutMs } = this.#options;
+    const { requestTimeoutMs } = this.#options;
+    const nodes = this.#nodes;
     const isServed = this.#link?.node.serves === true;
     const isWaiting = !this.isIdle || this.#phase === "leaving";
     this.#quietMs += intervalMs;
@@ -321,14 +339,14 @@ export class Relay implements LinkEvents, MemoryHolder {
   get #idleShare(): number {
     const timeoutMs = this.#clientInfo.protocol === "http"
       ? HTTP_IDLE_TIMEOUT_MS
-      : this.#options.nodes.idleTimeoutMs;
+      : this.#nodes.idleTimeoutMs;
     if (timeoutMs === 0 || this.#isSubscribed) return 0;
     return Math.min(this.#quietMs, this.#allAnsweredMs) / timeoutMs;
   }
 
   /** Whether the client must leave its node now, without waiting for open requests to finish. */
   #mustLeave(link: Link, nowMs: number): boolean {
-    const { nodes } = this.#options;
+    const nodes = this.#nodes;
     // Stay if this client's read stalls the node, because it would stall the next node too.
     if (link.stallsNode && !link.node.isSilent) return false;
     if (nodes.mustLeave(link.node, nowMs)) return !this.#staysAtLaggingNode(link);
@@ -339,8 +357,9 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   /** Reacts to the current status of the nodes. */
   review(): void {
-    const isForeign = this.#clusterId !== "" && this.#clusterId !== this.#options.nodes.clusterId;
+    const isForeign = this.#clusterId !== "" && this.#clusterId !== this.#nodes.clusterId;
     if (isForeign) this.#leaveCluster();
+    else if (!this.#options.shards.has(this.#nodes)) this.#leaveRemovedShard();
     this.proceed();
   }
 
@@ -379,6 +398,7 @@ export class Relay implements LinkEvents, MemoryHolder {
       this.#handover?.next.close();
       this.#answered = mark.answered;
       this.#stalledMs = 0;
+      this.#isRedirected = false;
       this.#input.take(mark.kept);
       if (!this.isIdle) this.#waitingSinceMs = this.#options.outside.clock.monotonicMs();
     }
@@ -386,7 +406,10 @@ export class Relay implements LinkEvents, MemoryHolder {
     this.#flags = mark.flags;
     if (output.length > 0) this.#untrackedMs = 0;
     this.#earliestRunMs = Math.max(this.#earliestRunMs, mark.sinceMs);
-    if (output.length > 0) this.#position = Math.max(this.#position, mark.position);
+    if (output.length > 0) {
+      this.#position = Math.max(this.#seenPosition, mark.position);
+      this.#positionCluster = this.#clusterId;
+    }
     this.#delivered = mark.delivered ?? this.#delivered;
     for (const bytes of output) this.#client.write(bytes);
   }
@@ -432,7 +455,8 @@ export class Relay implements LinkEvents, MemoryHolder {
   }
 
   onAttemptEnded(ending: Ending): void {
-    const { nodes, counts, requestTimeoutMs } = this.#options;
+    const { counts, requestTimeoutMs } = this.#options;
+    const nodes = this.#nodes;
     const link = this.#link;
     assert(link !== undefined, "only the present attempt can be lost");
     if (this.#completeHandover(link, ending)) return;
@@ -457,6 +481,75 @@ export class Relay implements LinkEvents, MemoryHolder {
     // Blocked clients that lose their node together keep their order.
     if (this.#flags & FLAG.blocked) this.#options.reviewSoon();
     else this.proceed();
+  }
+
+  onMoved(shard: string, cursor: MessageCursor | undefined): void {
+    this.#closeAttempts();
+    // The node has fenced all earlier attempts, and has run nothing after its last mark.
+    this.#sent = this.#confirmed = this.#answered;
+    this.#flags &= ~FLAG.unsettled;
+    if (this.#phase === "leaving") return this.onLeaveRecorded();
+    const cannotContinue = this.#flags & FLAG.pinned ||
+      (this.#isSubscribed && cursor === undefined);
+    if (cannotContinue || this.#hasGivenUp || this.#endType === TO_NODE.finish) {
+      return this.closeClient();
+    }
+    this.#delivered = cursor ?? LOG_START;
+    this.#awaitedShard = shard;
+    // Two shards may name each other until both have applied a move.
+    this.#hasFailed = this.#isRedirected;
+    this.#mayReconnect = !this.#isRedirected;
+    this.#isRedirected = true;
+    if (this.#flags & FLAG.blocked) this.#options.reviewSoon();
+    else this.proceed();
+  }
+
+  /** Whether no request, message or popped element ties the client to its shard. */
+  get #mayChangeShard(): boolean {
+    return this.#sent <= this.#confirmed &&
+      !(this.#flags & (FLAG.subscribed | FLAG.pinned | FLAG.unsettled));
+  }
+
+  /**
+   * Before an attempt: follows a redirection. A client whose shard is down tries another one,
+   * because the client may not have logged in yet, or its tenant may have moved.
+   */
+  #chooseShard(): void {
+    const { shards } = this.#options;
+    if (shards.roster === undefined) return;
+    if (this.#awaitedShard !== undefined) {
+      if (shards.of(this.#awaitedShard) === undefined) shards.review();
+      const nodes = shards.of(this.#awaitedShard);
+      if (nodes !== undefined) this.#enterShard(nodes);
+    } else if (!this.#nodes.isServing && !this.#isRedirected && this.#mayChangeShard) {
+      const isDue = this.#attempts === 0 || this.#stalledMs >= OTHER_SHARD_MS;
+      if (isDue && shards.entry.isServing) this.#enterShard(shards.entry);
+    }
+  }
+
+  #enterShard(nodes: Nodes): void {
+    this.#awaitedShard = undefined;
+    if (nodes === this.#nodes) return;
+    this.#nodes = nodes;
+    this.#clusterId = "";
+    this.#earliestRunMs = 0;
+    this.#state.leaveShard();
+  }
+
+  /** The outcome of requests that a removed or replaced shard has not answered stays unknown. */
+  #leaveRemovedShard(): void {
+    if (this.#awaitedShard !== undefined || this.#link?.node.serves) return;
+    const { entry } = this.#options.shards;
+    if (entry === this.#nodes) return;
+    const mayContinue = this.#sent <= this.#answered &&
+      !(this.#flags & (FLAG.subscribed | FLAG.pinned));
+    this.#closeAttempts();
+    this.#confirmed = this.#sent = this.#answered;
+    this.#flags &= ~FLAG.unsettled;
+    this.#isRedirected = false;
+    this.#enterShard(entry);
+    if (this.#phase === "leaving") this.onLeaveRecorded();
+    else if (!mayContinue) this.closeClient();
   }
 
   /** Applies backpressure in both directions, according to the receiver's speed and free memory. */
@@ -491,7 +584,7 @@ export class Relay implements LinkEvents, MemoryHolder {
     const link = this.#link;
     const wasDue = this.#untrackedMs >= UNTRACKED_MS;
     const isTracked = link !== undefined && link.node.rank !== RANK.unused &&
-      !this.#options.nodes.isSlow(link.node);
+      !this.#nodes.isSlow(link.node);
     this.#untrackedMs = isTracked ? 0 : this.#untrackedMs + intervalMs;
     if (wasDue || this.#untrackedMs < UNTRACKED_MS || this.#phase !== "open") return;
     if (this.#flags & FLAG.pinned || link?.hasPartialReply) this.closeClient();
@@ -605,10 +698,13 @@ export class Relay implements LinkEvents, MemoryHolder {
    * the log awaits its confirmation.
    */
   #connect(): Link | undefined {
-    const { nodes, nodes: { best, clusterId } } = this.#options;
+    this.#chooseShard();
+    const nodes = this.#nodes;
+    const { best, clusterId } = nodes;
     const isLeaving = this.#phase === "leaving";
     const isNeeded = !this.isIdle || isLeaving || this.#flags & (FLAG.stays | FLAG.unsettled);
-    if (!isNeeded || this.#phase === "over" || !this.#mayReconnect || best === undefined) {
+    const mayBegin = this.#mayReconnect && this.#awaitedShard === undefined;
+    if (!isNeeded || this.#phase === "over" || !mayBegin || best === undefined) {
       return undefined;
     }
     if (!this.#isSubscribed && !nodes.admit()) return undefined;
@@ -652,7 +748,8 @@ export class Relay implements LinkEvents, MemoryHolder {
       timeline: this.#timeline,
       flags: this.#flags,
       waitedMs: this.isIdle ? undefined : Math.floor(clock.monotonicMs() - this.#waitingSinceMs),
-      position: this.#position,
+      position: this.#seenPosition,
+      isRedirected: this.#isRedirected || undefined,
       hasGap: (this.#isSubscribed && !this.#link?.owesHandover) || undefined,
       delivered: this.#isSubscribed ? this.#delivered : undefined,
       keepsCursors: true,
@@ -666,7 +763,7 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   /** Moves off a node that is not the best one: pauses the input, and waits for open requests. */
   #followRoute(link: Link): void {
-    const { nodes } = this.#options;
+    const nodes = this.#nodes;
     const flags = this.#flags;
     const hasRecovered = link.failingMs === 0 && !link.owesHandover && !link.hasSentEnd;
     if (hasRecovered && this.#handover?.hasFailed === false) this.#handover.next.close();
@@ -695,7 +792,8 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   /** Starts to move a subscriber to the best node (handover.ts), once no request is in progress. */
   #handOver(link: Link): void {
-    const { nodes, handovers } = this.#options;
+    const { handovers } = this.#options;
+    const nodes = this.#nodes;
     // An event stream needs no overlap, because its request is all that the next node must run.
     if (this.#isInEventStream) return link.hasPartialReply ? undefined : this.#closeAttempts();
     link.holdsInput = true;
@@ -716,7 +814,7 @@ export class Relay implements LinkEvents, MemoryHolder {
   /** Whether the client is a subscriber that must leave a node which still answers. */
   #needsHandover({ node, failingMs }: Link): boolean {
     if ((this.#flags & (FLAG.subscribed | FLAG.pinned)) !== FLAG.subscribed) return false;
-    if (this.#options.nodes.best?.rank !== RANK.serves) return false;
+    if (this.#nodes.best?.rank !== RANK.serves) return false;
     const standing = node.report?.standing;
     // Exclude client-side caches: the node applies no entries, so the cache would stay stale during
     // the handover.
@@ -792,7 +890,8 @@ export class Relay implements LinkEvents, MemoryHolder {
 
   /** Answers the waiting requests with errors, up to the first blocking command or subscription. */
   #refuse(): void {
-    const { nodes, counts, consistency } = this.#options;
+    const { counts, consistency } = this.#options;
+    const nodes = this.#nodes;
     if (this.#phase === "leaving") return this.onLeaveRecorded();
     if (this.#wantsEvents) return;
     const isInTransaction = this.#input.start < this.#answered;

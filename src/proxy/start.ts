@@ -22,6 +22,9 @@ import { removeUnusedSocket, setSocketMode } from "../listeners/unix_socket.ts";
 import { connectTls } from "../sockets/tls.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ProxyCore, type ProxySettings } from "./proxy.ts";
+import type { ClientInfo } from "./relay.ts";
+import { serveShardPorts, type ShardListeners } from "./shard_ports.ts";
+import type { StreamSocket } from "../sockets/types.ts";
 import { REQUEST_TIMEOUT_MS } from "../constants.ts";
 import type { Logger } from "../base/log.ts";
 import { isLoopback } from "../runtime/addresses.ts";
@@ -43,6 +46,8 @@ const SPARE_DESCRIPTORS = 64;
 /** The ports with TLS, and their certificate. */
 type ListenerTls = Omit<ConstructorParameters<typeof CertificateFiles>[0], "peers">;
 
+type PortOptions = Pick<ClientPortOptions, "path" | "tls"> & { readonly isShardPort?: boolean };
+
 export interface ProxyConfig extends ProxySettings {
   /** Each as HOST:PORT, or as dns:NAME:PORT for all addresses of a name. */
   readonly nodes: readonly string[];
@@ -51,6 +56,9 @@ export interface ProxyConfig extends ProxySettings {
   /** An absent port is not opened. 0 picks a free port. */
   readonly port?: number;
   readonly httpPort?: number;
+  /** With several shards: the first of the ports for Cluster clients. Default: any free ports. */
+  readonly shardPort?: number;
+  readonly shardTlsPort?: number;
   readonly unixSocket?: { readonly path: string; readonly mode: string };
   readonly listenerTls?: ListenerTls;
   readonly metrics?: MetricsAddress;
@@ -90,7 +98,8 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
   const listenerFiles = listenerTls && new CertificateFiles(
     { ...listenerTls, peers: "off" },
     logger,
-    (material) => ports.forEach((each) => each.renew?.(material)),
+    (material) =>
+      [...ports, ...shardPorts.tls?.opened ?? []].forEach((each) => each.renew?.(material)),
   );
   const core = new ProxyCore({
     clock: SYSTEM_CLOCK,
@@ -108,9 +117,9 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     each ?? []
   );
   core.hasMetricsPort = metrics !== undefined;
-  const reconnect = () => core.nodes.all.forEach((node) => node.tryNewConnection(/* ageMs */ 0));
+  const reconnect = () => core.allNodes.forEach((node) => node.tryNewConnection(/* ageMs */ 0));
   const stopWatching = tls?.watch(logger, reconnect);
-  const { names, stop: stopResolving } = resolveNodes(config.nodes, core.nodes, logger);
+  const { names, stop: stopResolving } = resolveNodes(config.nodes, core.shards.given, logger);
   const clientsMax = clientLimit(config.clientsMax, logger);
   const limits = {
     served: new ConnectionLimit(() => clientsMax),
@@ -121,29 +130,34 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     ports.push(opened);
     return opened.port;
   };
-  const listen = async (
+  const open = (
     protocol: "resp" | "http",
-    port: number | "off" | undefined,
-    more?: Pick<ClientPortOptions, "path" | "tls">,
-  ) => {
-    if (port === undefined || port === "off") return undefined;
-    const opened = await openClientPort({ host, otherHosts, port, failed, logger, ...more }, {
+    port: number,
+    more: PortOptions = {},
+  ): Promise<ClientPort> =>
+    openClientPort({ host, otherHosts, port, failed, logger, ...more }, {
       limits,
-      accept(socket) {
-        const { remoteAddress = "unknown", remotePort = 0 } = socket;
-        const isLocal = more?.path !== undefined || isLoopback(remoteAddress);
-        core.accept(
-          socket,
-          isLocal
-            ? { protocol, port: remotePort || undefined }
-            : { protocol, client: { host: remoteAddress, port: remotePort } },
-        );
-      },
+      accept: (socket) => core.accept(socket, clientInfoOf(socket, protocol, more)),
       refusal: () => errorResponse(protocol, MAXCLIENTS_REACHED),
       servesEvents: protocol === "http",
     });
-    return register(opened);
-  };
+  const listen = async (
+    protocol: "resp" | "http",
+    port: number | "off" | undefined,
+    more?: PortOptions,
+  ) =>
+    port === undefined || port === "off" ? undefined : register(await open(protocol, port, more));
+  const hasTlsPort = (listenerTls?.port ?? "off") !== "off";
+  const shardPorts: ShardListeners = serveShardPorts(core, logger, {
+    plain: port === undefined ? undefined : {
+      firstPort: config.shardPort ?? 0,
+      open: (each) => open("resp", each, { isShardPort: true }),
+    },
+    tls: !hasTlsPort ? undefined : {
+      firstPort: config.shardTlsPort ?? 0,
+      open: (each) => open("resp", each, { isShardPort: true, tls: listenerFiles!.material }),
+    },
+  });
   const stop = async (drainMs = 0): Promise<void> => {
     core.isDraining = true;
     let unusedMs = 0;
@@ -155,6 +169,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     listenerFiles?.stop();
     stopResolving();
     for (const each of ports.splice(0)) each.close();
+    shardPorts.stop();
     const endMs = SYSTEM_CLOCK.monotonicMs() + STOP_MS;
     core.finish();
     while (core.clients > 0 && SYSTEM_CLOCK.monotonicMs() < endMs) await sleep(SYSTEM_CLOCK, 10);
@@ -178,6 +193,21 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     await stop();
     throw error;
   }
+}
+
+function clientInfoOf(
+  { remoteAddress = "unknown", remotePort = 0, localAddress, localPort = 0 }: StreamSocket,
+  protocol: ClientInfo["protocol"],
+  { path, tls, isShardPort = false }: PortOptions,
+): ClientInfo {
+  const reachedHost = path === undefined
+    ? localAddress?.replace(/^::ffff:(?=\d+\.)/, "")
+    : undefined;
+  const host = reachedHost || PROXY_DEFAULTS.host;
+  const front = { host, port: localPort, isShardPort, isSecure: tls !== undefined };
+  return path !== undefined || isLoopback(remoteAddress)
+    ? { protocol, front, port: remotePort || undefined }
+    : { protocol, front, client: { host: remoteAddress, port: remotePort } };
 }
 
 /** The most clients that the process has file descriptors for. */

@@ -65,7 +65,8 @@ export interface LogReader {
   term(index: number): number | undefined;
   /**
    * The entries [from, to), or as many of them as fit in `bytesMax`, but at least one if there is
-   * any. Undefined when `from` has been compacted.
+   * any. With a finite `bytesMax`, a slow read may end sooner. Undefined when `from` has been
+   * compacted.
    */
   entries(from: number, to: number, bytesMax: number): readonly Entry[] | undefined;
 }

@@ -47,7 +47,7 @@ import {
   buildMachine,
   buildMemoryDurability,
   buildReads,
-  buildSource,
+  buildSources,
   buildWrites,
 } from "./group_parts.ts";
 import { GroupPeers } from "./group_peers.ts";
@@ -61,9 +61,10 @@ import { popDeliveryOf } from "./features/pops/mode.ts";
 import { ConsumerPolls } from "../commands/streams/polls.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { Reads } from "./reads/reads.ts";
-import { Replicas } from "./features/replication/replicas.ts";
-import { SourceLink } from "./features/replication/source_link.ts";
+import { TenantReplicas } from "./features/replication/tenant_replicas.ts";
+import { SourceLinks } from "./features/replication/source_links.ts";
 import { ColdEntries } from "./features/cold_data/cold_entries.ts";
+import type { UntimedCommand } from "./metrics/stalls.ts";
 import { ApplyBatches, ApplySlices } from "./state_machine/apply_pacing.ts";
 import { type LogPosition, StateMachine } from "./state_machine/state_machine.ts";
 import type { TurnScheduler } from "./turn_scheduler.ts";
@@ -132,10 +133,10 @@ export class RaftGroup {
   /** The popped elements of all nodes that await their delivery. */
   readonly held: HeldPops;
   readonly waiterDrops: WaiterDrops;
-  /** The Redis server that the cluster follows. */
-  readonly source: SourceLink;
+  /** The Redis servers that tenants follow. */
+  readonly sources: SourceLinks;
   /** The Redis servers that follow this node. */
-  readonly replicas: Replicas;
+  readonly replicas: TenantReplicas;
   /** Runs a data command for the node itself, as for CONFIG SET. Resolves to its reply. */
   readonly runStep: GroupClients["runStep"];
   /** DEBUG SET-ACTIVE-EXPIRE: whether the leader deletes expired keys that no client reads. */
@@ -228,9 +229,9 @@ export class RaftGroup {
     this.dataLimits = new DataLimits(ops, config, metadata);
     this.useReports = new UseReports({ ops, link });
     const leaderWork = this.#leaderWork = new LeaderWork(this, options, prng);
-    this.source = buildSource(this, options);
+    this.sources = buildSources(this, options);
     const logTimeMs = () => time.nowMs();
-    this.replicas = new Replicas({ ...options, runStep: this.runStep, logTimeMs });
+    this.replicas = new TenantReplicas({ ...options, runStep: this.runStep, logTimeMs });
     this.#machine = buildMachine(this, options);
     this.reads = buildReads(this, options, prng, this.#machine);
     this.peers = new GroupPeers(this, digests, options);
@@ -272,6 +273,10 @@ export class RaftGroup {
   readiness(): Readiness {
     const { hasPendingSettings } = this.#leaderWork;
     return readinessOf(this, { isStopping: this.#stopping || this.isDraining, hasPendingSettings });
+  }
+
+  get untimedCommand(): UntimedCommand | undefined {
+    return this.#machine.untimedCommand;
   }
 
   /** The log position of the command applied last. Also valid while its reply is delivered. */
@@ -539,7 +544,7 @@ export class RaftGroup {
     this.writes.leaderChanged();
     this.reads.leaderChanged();
     this.#leaderWork.roleChanged(isLeader);
-    this.source.roleChanged(isLeader);
+    this.sources.roleChanged(isLeader);
     this.replicas.roleChanged(isLeader);
     this.#options.logger.info("role changed", { role, term, leader });
     this.#deadlines.runAllSoon();

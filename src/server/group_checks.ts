@@ -66,11 +66,11 @@ export class GroupChecks {
   #checkData(nowMs: number): number {
     const { group, ops, metadata, time, leaderWork, scheduler } = this.#options;
     const { isLeader } = group.leadership;
-    group.source.tick(nowMs);
+    group.sources.tick(nowMs);
     group.dataLimits.updatePeak(nowMs);
     group.coldExpiry.tick(nowMs, () => time.nowMs());
     leaderWork.checkDataLimits();
-    const expiryLogMs = isLeader && group.expiresActively && !metadata.source.isFollowing
+    const expiryLogMs = isLeader && group.expiresActively
       ? Math.min(
         ops.nextExpiryMs() + expiryLagMs(ops.applied.version),
         nextMetadataExpiryMs(metadata),
@@ -100,14 +100,14 @@ export class GroupChecks {
   /** Sends what other nodes and Redis servers expect regularly. */
   #exchangeReports(nowMs: number): number {
     const { group, log, digests } = this.#options;
-    const { source, replicas, useReports, memoryDurability } = group;
-    source.tick(nowMs);
+    const { sources, replicas, useReports, memoryDurability } = group;
+    sources.tick(nowMs);
     replicas.tick(nowMs);
     useReports.send();
     memoryDurability.tick(nowMs);
     // Start the log's worker thread early. Until it runs, the event loop would block on the fsyncs.
     if (group.levels.durabilityOf(DEFAULT_TENANT) === "memory") log.prepareWriter();
     if (group.leadership.isLeader) digests.announce(nowMs, memoryDurability.durableState);
-    return source.isInUse || replicas.isInUse ? nowMs + BACKGROUND_CHECK_MS : Infinity;
+    return sources.isInUse || replicas.isInUse ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   }
 }

@@ -4,14 +4,14 @@ import { MemoryDurability } from "./cluster/memory_durability.ts";
 import { DiskSpace } from "./disk/disk_space.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import { Reads } from "./reads/reads.ts";
-import { Effects } from "./features/replication/effects.ts";
-import { SourceLink } from "./features/replication/source_link.ts";
+import { StreamEffects } from "./features/replication/stream_effects.ts";
+import { SourceLinks } from "./features/replication/source_links.ts";
 import { StateMachine } from "./state_machine/state_machine.ts";
 import { ColdWrites } from "./features/cold_data/cold_writes.ts";
 import { PieceTurns } from "./writes/large_commands.ts";
 import { Writes } from "./writes/writes.ts";
 import { loadData } from "./features/cold_data/needed_data.ts";
-import { shardRefusal } from "./features/shards/request_route.ts";
+import { readRefusal } from "./features/shards/request_route.ts";
 import { Absence } from "./clients/absence.ts";
 import { tenantOf } from "../storage/databases.ts";
 import { ForwardNotices } from "./writes/forward_notices.ts";
@@ -93,16 +93,14 @@ export function buildColdWrites({ writes }: RaftGroup, options: RaftGroupOptions
   });
 }
 
-export function buildSource(group: RaftGroup, options: RaftGroupOptions): SourceLink {
-  const { metadata, clients, unwritten } = options;
+export function buildSources(group: RaftGroup, options: RaftGroupOptions): SourceLinks {
+  const { clients, unwritten } = options;
   const { runStep, disk } = group;
-  return new SourceLink({
+  return new SourceLinks({
     ...options,
     runStep,
-    table: metadata.source,
     onReceived: clients.countSourceBytes,
     limitBytes: () => group.commandLimit.bytes,
-    databaseCount: () => metadata.settings.databaseCount,
     mustWait: () => unwritten().needsThrottling && disk.acceptsData,
   });
 }
@@ -110,9 +108,10 @@ export function buildSource(group: RaftGroup, options: RaftGroupOptions): Source
 export function buildMachine(group: RaftGroup, options: RaftGroupOptions): StateMachine {
   const { raft, ops, metadata, waiters, touches, identity, clock, logger, clients } = options;
   const { writes, replicas, dataLimits } = group;
-  const effects = new Effects(metadata.stream, replicas.backlog, {
+  const effects = new StreamEffects(metadata.streams, {
     onIdleChanged: () => touches.update(),
-    onFailure: (error) => replicas.onStreamFailure(error),
+    onAdded: (tenant, addition) => replicas.of(tenant).backlog.add(addition),
+    onFailure: (tenant, error) => replicas.of(tenant).onStreamFailure(error),
     onAllocate: (bytes) => ops.work.pressure.reportAllocation(bytes),
   });
   touches.add(effects);
@@ -162,7 +161,7 @@ export function buildReads(
     memoryBytes: () => group.commandLimit.bytes,
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
-    shardRefusal: ({ argv }) => shardRefusal(ops.shards, argv),
+    shardRefusal: (pending) => readRefusal(ops.shards, pending),
     loadData: (attempt, pending) => loadData(attempt, ops, pending, pending.command),
     readWaiting: (context, pending, command) => blocking.read(context, pending, command),
     undo: () => machine.undo,

@@ -38,7 +38,7 @@ export class LeaderWork {
       schedule,
       isAwaited: clients.isEvictionAwaited,
       awaitsFlush: () => options.unwritten().reserveBytes < 0 && group.disk.acceptsData,
-      isFollowing: () => metadata.source.isFollowing,
+      isFollowing: (tenant) => metadata.sources.isFollowing(tenant),
     }, group.dataLimits);
   }
 

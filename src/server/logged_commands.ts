@@ -17,6 +17,15 @@ import { EXEC_NAME, resolveTransaction } from "./writes/transaction_entry.ts";
 
 const NOT_A_DATA_COMMAND = err("not a data command");
 
+/**
+ * Whether a logged command is a step of replication from or to Redis. Such a step runs in a
+ * database of its tenant, but outside the tenant's `max-work`: the source has already accepted its
+ * commands, so a refusal would end the replication.
+ */
+export function isReplicationStep([name]: readonly string[]): boolean {
+  return name === SOURCE_NAME || name === STREAM_NAME;
+}
+
 /** Resolves the arguments of a logged command, from a client or from a node itself. */
 export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply {
   // The names of internal commands and of wrappers begin with a zero byte.

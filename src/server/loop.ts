@@ -48,11 +48,12 @@ export class Loop {
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
     const schedule = () => scheduler.schedule();
+    const scheduleOutput = () => scheduler.scheduleOutput();
     const rulesChanged = () => this.server.admission.rules.review();
     const submit: Submit = (...request) => this.server.submit(requestOf(...request));
-    const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
+    const runStep: RunStep = (...step) => this.server.runStep(...step);
     const memoryBytes = () => this.group.commandLimit.bytes;
-    const node = (session: Session) => session.tenant.viewOf(options.node());
+    const node = (session: Session) => session.tenant.viewOf(options.node(), session);
     const leadership = () => this.group.leadership;
     const notices = new DeliveryNotices({ ...options, identity, leadership });
 
@@ -63,7 +64,7 @@ export class Loop {
       replay,
       waiters,
       schedule,
-      scheduleOutput: () => scheduler.scheduleOutput(),
+      scheduleOutput,
       rulesChanged,
       hasLease: () => this.group.reads.hasLease(),
       position: () => this.group.seenPosition,
@@ -106,6 +107,7 @@ export class Loop {
       shards,
       submit,
       schedule,
+      scheduleOutput,
       rulesChanged,
     });
     const maxmemory = this.maxmemory = new MaxmemoryRule({

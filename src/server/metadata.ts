@@ -8,8 +8,8 @@ import { ScriptsTable } from "../storage/metadata/scripts.ts";
 import { PiecesTable } from "../storage/metadata/pieces.ts";
 import { SettingsTable } from "../storage/metadata/settings.ts";
 import type { SideTable } from "../storage/metadata/side_table.ts";
-import { SourceTable } from "../storage/metadata/source.ts";
-import { StreamTable } from "../storage/metadata/stream_position.ts";
+import type { Sources } from "../storage/metadata/source.ts";
+import type { Streams } from "../storage/metadata/stream_position.ts";
 import { TenantsTable } from "../storage/metadata/tenants.ts";
 import { UsersTable } from "../storage/metadata/users.ts";
 import type { SideTableName } from "../storage/table_catalog.ts";
@@ -35,8 +35,8 @@ export interface Metadata {
   readonly users: UsersTable;
   readonly tenants: TenantsTable;
   readonly settings: SettingsTable;
-  readonly source: SourceTable;
-  readonly stream: StreamTable;
+  readonly sources: Sources;
+  readonly streams: Streams;
   readonly search: SearchCatalog;
 }
 
@@ -58,8 +58,8 @@ export function makeMetadata(changesBytes = Infinity): Metadata {
     users: new UsersTable(),
     tenants: new TenantsTable(),
     settings,
-    source: new SourceTable(settings),
-    stream: new StreamTable(settings),
+    sources: settings.sources,
+    streams: settings.streams,
     search: new SearchCatalog(),
   };
 }

@@ -232,6 +232,7 @@ function tryOpen(
       hasTenants: () => metadata.tenants.size > 0,
       sideTables: sideTablesOf(metadata),
       shards: metadata.settings.shards,
+      sources: metadata.sources,
       changes: metadata.changes.recorder,
       onVersion: (version) => withReserve(reserve, () => directory.mark(version)),
     });

@@ -6,6 +6,7 @@ import type { AclView } from "../commands/acl/log_view.ts";
 import type { ClientView, TrackingOptions } from "../commands/client_view.ts";
 import type {
   DumpsView,
+  InfoAsker,
   LatencyView,
   MigrateRequest,
   NodeView,
@@ -21,7 +22,7 @@ import type { PubSubView } from "../commands/pubsub/view.ts";
 import type { ShardsView } from "../commands/shards_view.ts";
 import type { TenantsView } from "../commands/tenants/view.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
-import { DEFAULT_TENANT } from "../storage/databases.ts";
+import { DEFAULT_TENANT, type TenantId } from "../storage/databases.ts";
 import type { ClientPause } from "./admission/pause.ts";
 import type { AccessControl } from "./features/access_control/access_control.ts";
 import type { Connections } from "./connections.ts";
@@ -37,6 +38,7 @@ import { otherNodesOfServer, proxiedRoleOf, roleOf } from "./cluster/role.ts";
 import type { LargeCommandLogs, SlowLog } from "./features/monitoring/slow_log.ts";
 import type { Settings } from "./settings.ts";
 import type { Session } from "./clients/session.ts";
+import type { Replicas } from "./features/replication/replicas.ts";
 
 export interface NodeViewOptions {
   readonly group: RaftGroup;
@@ -93,7 +95,7 @@ export class ServerNodeView implements NodeView {
     this.pubsub = {
       subscription: (client) => connections.subscriptionOf(client as Session),
       publish: (space, channel, payload, client) => {
-        group.replicas.publish(space, channel, payload);
+        group.replicas.publish(DEFAULT_TENANT, space, channel, payload);
         return pubsub.publish(space, channel, payload, client as Session);
       },
       here: pubsub.here,
@@ -169,11 +171,11 @@ export class ServerNodeView implements NodeView {
   }
 
   get proxiedRole(): RoleView {
-    return proxiedRoleOf(this.#options.group);
+    return proxiedRoleOf(this.#options.group, DEFAULT_TENANT);
   }
 
-  info(sections: readonly string[], isProxied?: boolean): Bytes {
-    return formatInfo(sections, { ...this.#options.infoSources(), isProxied });
+  info(sections: readonly string[], asker?: InfoAsker): Bytes {
+    return formatInfo(sections, { ...this.#options.infoSources(), ...asker });
   }
 
   searchResultsMax(): number {
@@ -219,8 +221,8 @@ export class ServerNodeView implements NodeView {
     this.#options.group.expiresActively = on;
   }
 
-  reload(): void {
-    this.#options.group.ops.reload();
+  reload(dropsFilters: boolean): void {
+    this.#options.group.ops.reload(dropsFilters);
   }
 
   sleepBlocking(milliseconds: number): void {
@@ -229,7 +231,7 @@ export class ServerNodeView implements NodeView {
   }
 
   get role(): RoleView {
-    return roleOf(this.#options.group);
+    return roleOf(this.#options.group, DEFAULT_TENANT);
   }
 
   waitForReplicas(
@@ -237,7 +239,7 @@ export class ServerNodeView implements NodeView {
     wanted: number,
     timeoutMs: number,
   ): Promise<number | ErrorReply> {
-    const countFollowers = this.#options.group.replicas.acknowledgementCounter();
+    const countFollowers = this.#replicasOf(client).acknowledgementCounter();
     const options = { ...this.#options, countFollowers };
     return waitForReplicas(options, client as Session, wanted, timeoutMs);
   }
@@ -250,16 +252,19 @@ export class ServerNodeView implements NodeView {
   }
 
   replicate(client: ClientView, position?: readonly [id: Bytes, offset: number]): void {
-    this.#options.group.replicas.begin(client as Session, position);
+    this.#replicasOf(client).begin(client as Session, position);
   }
 
   configureReplica(client: ClientView, args: readonly Bytes[]): void {
-    this.#options.group.replicas.configure(client as Session, args);
+    this.#replicasOf(client).configure(client as Session, args);
+  }
+
+  #replicasOf(client: ClientView): Replicas {
+    return this.#options.group.replicas.of((client as Session).tenantId);
   }
 
   follow(address?: readonly [host: Bytes, port: number]): Promise<Reply> {
-    const { source } = this.#options.group;
-    return address === undefined ? source.leave() : source.follow(...address);
+    return this.#options.group.sources.follow(DEFAULT_TENANT, address);
   }
 
   migrate(db: number, request: MigrateRequest): Promise<Reply> {
@@ -280,9 +285,9 @@ export class ServerNodeView implements NodeView {
     return await this.#options.connections.sessions.get(id)?.blocked?.end(reply) ?? false;
   }
 
-  pauseClients(timeoutMs: number, mode: "write" | "all"): void {
+  pauseClients(timeoutMs: number, mode: "write" | "all", tenant?: TenantId): void {
     const { pause, clock } = this.#options;
-    pause.set(clock.monotonicMs() + timeoutMs, timeoutMs === 0 ? "none" : mode);
+    pause.set(clock.monotonicMs() + timeoutMs, timeoutMs === 0 ? "none" : mode, tenant);
   }
 }
 

@@ -18,7 +18,6 @@ export function openAccounts(
   const { tracking, answers, clientMemory, channels } = connections;
   const { scripting, held, proxySessions, users, tenants, libraries, search, pieces, changes } =
     metadata;
-  const { backlog } = group.replicas;
   const { pressure } = ops.work;
   const { unread } = answers;
   // The pressure at which a read is aborted. It is lower if the read can wait for a sizeable amount
@@ -40,7 +39,7 @@ export function openAccounts(
   const arrivingBytes = pieceReserve(pieces, clock);
   budget.gauge.reservedBytes = () => Math.max(arrivingBytes(), 2 * group.writes.large.nextBytes);
   connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);
-  backlog.heldBytesMax = budget.plan.limits.backlog;
+  group.replicas.heldBytesMax = budget.plan.limits.backlog;
 
   budget.open("documents", {
     bytes: () => changes.recent.bytes,
@@ -63,7 +62,7 @@ export function openAccounts(
     bytes: sessionsBytes,
     shrink: (targetBytes) => proxySessions.shed(sessionsBytes() - targetBytes),
   });
-  budget.open("backlog", { bytes: () => backlog.bytes });
+  budget.open("backlog", { bytes: () => group.replicas.backlogBytes });
   budget.open("blocked", { bytes: () => waiters.bytes + connections.blocking.unloggedWaits.bytes });
   budget.open("definitions", {
     bytes: () =>

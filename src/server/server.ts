@@ -10,6 +10,8 @@ import { resolve } from "../commands/table.ts";
 import { isReplica } from "../raft/membership.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
 import { SINCE } from "../state_versions.ts";
+import type { Move } from "../storage/metadata/shard_state.ts";
+import { releasedMoves } from "./features/shards/holdings.ts";
 import { damageOf } from "../storage/errors.ts";
 import { Admission, type AdmissionOptions } from "./admission/admission.ts";
 import type { Rules } from "./admission/rule.ts";
@@ -132,6 +134,17 @@ export class Server {
     await channels.kept.whenDelivered(tenant);
   }
 
+  /** The latest move that has taken a whole tenant from this shard, if the state still lists it. */
+  departureOf(tenant: TenantId): Move | undefined {
+    const { shards } = this.#group.ops;
+    if (shards.isSpread(tenant)) return undefined;
+    return releasedMoves(shards.state).findLast(({ slots }) => shards.hasSlotsAmong(tenant, slots));
+  }
+
+  get clusterId(): string {
+    return this.#group.identity.clusterId;
+  }
+
   /** A read replica answers from its own data, unless a client chooses another level. */
   get defaultConsistency(): Consistency | undefined {
     const { raft: { configuration }, identity } = this.#group;
@@ -192,7 +205,8 @@ export class Server {
   /** Begins to serve a proxy's client on this node: see features/proxy_sessions/attempt.ts. */
   beginAttempt(start: AttemptStart, events: AttemptEvents): ProxySessionAttempt {
     const { ownProxySessions, transactions, tracking, channels: { kept } } = this.#connections;
-    const parts = { server: this, ownProxySessions, transactions, tracking, kept };
+    const { shards } = this.#group.ops;
+    const parts = { server: this, ownProxySessions, transactions, tracking, kept, shards };
     this.#proxyRetry.isActive = true;
     this.#rules.review();
     return new ProxySessionAttempt(parts, start, events);
@@ -224,9 +238,9 @@ export class Server {
   }
 
   /** Runs a data command for a local command, such as CONFIG SET. Resolves to its reply. */
-  async runStep(command: DataCommand, argv: readonly Bytes[]): Promise<Reply> {
+  async runStep(command: DataCommand, argv: readonly Bytes[], db = 0): Promise<Reply> {
     const submit: Submit = (...request) => this.submit(requestOf(...request));
-    const session = new InnerSession(submit, /* db */ 0, this.answers.nowMs);
+    const session = new InnerSession(submit, db, this.answers.nowMs);
     const [reply] = await session.run([[command, argv]]);
     return reply;
   }

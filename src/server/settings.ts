@@ -16,8 +16,10 @@ import {
   TransactionReply,
   unknownOutcome,
 } from "../resp/reply.ts";
+import { DEFAULT_TENANT } from "../storage/databases.ts";
 import type { Disk } from "../storage/disk_interface.ts";
 import { writeFileDurably } from "../storage/files.ts";
+import type { SourceTable } from "../storage/metadata/source.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
 import { SETTINGS_DB, settingVersion, USERS_DB, userVersion } from "./clients/versions.ts";
 import type { GivenSettings } from "./config.ts";
@@ -197,7 +199,7 @@ export class Settings {
   /** Logs the startup values that commands have overridden. */
   reportOverridden(): void {
     const { config, storage, logger, replicaOf } = this.#options;
-    if (replicaOf && storage.metadata.source.isSet && replicaOf.join(" ") !== this.#sourceText) {
+    if (replicaOf && this.#source.isSet && replicaOf.join(" ") !== this.#source.address) {
       logger.warn(
         noEffectWarning({ name: "replicaof", reason: "a REPLICAOF command overrides it" }),
       );
@@ -228,7 +230,7 @@ export class Settings {
       const lowerName = name.toLowerCase();
       if (lowerName === "databases") return [name, this.#databasesText(Number(value))];
       if (lowerName === PASSWORD) return [name, this.#requirepassText(value)];
-      if (lowerName === "replicaof" || lowerName === "slaveof") return [name, this.#sourceText];
+      if (lowerName === "replicaof" || lowerName === "slaveof") return [name, this.#source.address];
       return [name, value];
     });
   }
@@ -374,10 +376,8 @@ export class Settings {
     return String(count > DATABASE_COUNT ? count : Math.min(given, count));
   }
 
-  /** The server that the cluster follows, as `host port`. */
-  get #sourceText(): Bytes {
-    const { isFollowing, state: { host, port } } = this.#options.storage.metadata.source;
-    return isFollowing ? `${host} ${port}` : "";
+  get #source(): SourceTable {
+    return this.#options.storage.metadata.sources.of(DEFAULT_TENANT);
   }
 
   /**

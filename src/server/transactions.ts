@@ -234,7 +234,7 @@ export class Transactions {
     const writes = queue.filter((each) => each.command.path === "write");
     const path = writes.length > 0 || run.hasLocal ? "write" : "read";
     const { slot } = transaction;
-    // An EXEC without a slot has passed no shard check, and the cluster may get a second shard
+    // An EXEC without a slot has passed no check of its keys, and its tenant may be spread or moved
     // before it runs.
     const isUnrouted = path === "read" && slot === undefined;
     const exec = withUniformShape<DataCommand>({
@@ -244,7 +244,8 @@ export class Transactions {
       refusedOnReplica: false,
       needsDisks: () => queue.some(({ command, argv }) => command.needsDisks?.(argv)),
       run: (context) =>
-        (isUnrouted ? queueRefusal(context.ops.shards, queue) : undefined) ?? run.run(context),
+        (isUnrouted ? queueRefusal(context.ops.shards, context.tenantId, queue) : undefined) ??
+          run.run(context),
       // A local command cannot be taken back if the EXEC must run again in the log.
       ...path === "write" && !run.hasLocal && writes.every(isCheckable) && noopChecks(run, writes),
     });
@@ -516,8 +517,8 @@ class TransactionRun {
       const revoked = this.#options.access.refusalAtExec(this.#session, command, argv, context.db);
       if (revoked !== undefined) return revoked;
     }
-    // The EXEC was sent before the cluster had a second shard.
-    if (shardRefusal(context.ops.shards, argv) !== undefined) return CROSS_SLOT;
+    // The EXEC was sent before its tenant was spread.
+    if (shardRefusal(context.ops.shards, { db: context.db, argv }) !== undefined) return CROSS_SLOT;
     const { unread } = this.#options.answers;
     const reply = readWithin(unread, context, command, argv, this.#heldReplyBytes);
     const bytes = memoryBytes(reply);

@@ -164,7 +164,7 @@ async function writeAheadOfDisks(options: LossOptions, nodes: readonly SimNode[]
 /** While there is a stream for Redis replicas, no write is committed in memory. */
 async function endReplicaStream(options: LossOptions): Promise<void> {
   const { group, process, storage } = options.world.latestLeader ?? {};
-  if (!storage?.metadata.stream.state.isOn) return;
+  if (!storage?.metadata.streams.active.size) return;
   process!.enter(() => void group!.runStep(STREAM, [STREAM_NAME, "off"]));
   await writeUntilDone(options);
 }

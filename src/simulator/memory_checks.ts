@@ -109,7 +109,7 @@ export class MemoryInvariants {
     if (!isVoter(status.configuration, id)) {
       oracle.checkLastingEffect(`a node without a vote on node ${id}`, ops.applied.index);
     }
-    if (metadata.stream.isFollowed) {
+    if (metadata.streams.isAnyFollowed) {
       oracle.checkLastingEffect(`the stream of Redis replicas on node ${id}`, ops.applied.index);
     }
   }

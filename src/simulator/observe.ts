@@ -1,4 +1,3 @@
-import { DATABASE_COUNT } from "../constants.ts";
 import type { RaftGroup } from "../server/group.ts";
 import type { PeerLink } from "../server/peer_link.ts";
 import type { Loop } from "../server/loop.ts";
@@ -11,7 +10,6 @@ import { ConfigStore } from "../commands/config/store.ts";
 import { Settings } from "../server/settings.ts";
 import type { NamedTable } from "../storage/metadata/named_table.ts";
 import type { AppendOutcome } from "../storage/log/types.ts";
-import { DEFAULT_TENANT } from "../storage/databases.ts";
 import type { Session } from "../server/clients/session.ts";
 import { DurableInvariants } from "./invariants/durable.ts";
 import { watchFiles } from "./file_checks.ts";
@@ -34,7 +32,7 @@ import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 import { justifiesRollback } from "./invariants/rollbacks.ts";
 import { MemoryInvariants } from "./memory_checks.ts";
-import { proxiedRoleOf } from "../server/cluster/role.ts";
+import { sessionView } from "./nodes/session_view.ts";
 
 /** What commands on users need of a node. */
 const ACL = { nodePassword: "", newUserChannels: "resetchannels" } as NodeView["acl"];
@@ -46,12 +44,13 @@ export const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
  */
 export function watchNode(
   id: number,
-  { group, connections, tenants }: Loop,
+  loop: Loop,
   { cluster }: NodeCore,
   storage: NodeStorage,
   config: ConfigStore,
   world: World,
 ): NodeView {
+  const { group, connections } = loop;
   const { oracle } = world;
   watchLog(id, storage, oracle);
   const { raft } = group;
@@ -122,24 +121,13 @@ export function watchNode(
   new DurableInvariants(common);
   watchMembers(group, world);
   return {
+    ...sessionView(loop),
     acl: { ...ACL, randomHex: (digits) => String(world.nextSessionId()).padStart(digits, "0") },
-    databaseCount: DATABASE_COUNT,
-    tenants: tenants as NodeView["tenants"],
     configSet: (pairs) => settings.set(group, pairs),
     waitForReplicas: (client, wanted, timeoutMs) =>
       waitForReplicas(waitSources, client as Session, wanted, timeoutMs),
     waitForDisks: (client, wanted) => waitForDisks(waitSources, client as Session, wanted),
     configGet: (name) => settings.get(name),
-    authenticate: (client, ...login) =>
-      connections.access.authenticate(client as Session, ...login),
-    role: proxiedRoleOf(group),
-    proxiedRole: proxiedRoleOf(group),
-    shards: { publish() {}, table: storage.ops.shards } as Partial<NodeView["shards"]>,
-    pubsub: {
-      subscription: (client) => connections.subscriptionOf(client as Session),
-      publish: (space, channel, payload, client) =>
-        connections.channels.of(DEFAULT_TENANT).publish(space, channel, payload, client as Session),
-    } as Partial<NodeView["pubsub"]>,
   } as NodeView;
 }
 

@@ -54,7 +54,11 @@ export async function failBehindProxy(
     const kind = voters.length < 3 ? restart : random.pick(FAULTS);
     // A restarted node has no earlier messages, so it may matter if it returns during the moves.
     const { process } = node;
-    messages.mayClose = () => voters.length < 3 || (node.process ?? process) !== process;
+    // A node that installs a snapshot skips entries, and with them any messages of scripts.
+    const installed = world.coverage.get("snapshot installed");
+    messages.mayClose = () =>
+      voters.length < 3 || (node.process ?? process) !== process ||
+      world.coverage.get("snapshot installed") !== installed;
     if (kind === "crash") node.crash(/* isPowerLost */ false, "behind a proxy");
     const endAbsence = kind === "crash" ? undefined : beginAbsence(options, kind, node);
     for (let breaks = 0; breaks < BREAKS; breaks++) {

@@ -9,6 +9,7 @@
  * | 32,768                         | the search indexes of all tenants                      |
  * | 65,536 + 16 × tenant + number  | the other tenants'                                     |
  * | 2^30 + 65,536 + tenant         | the replies that are stored by idempotency key         |
+ * | 2^30 + 2^26 + id               | the staging area of another tenant's database `id`     |
  */
 
 import { DATABASE_COUNT, DATABASES_MAX } from "../constants.ts";
@@ -22,9 +23,13 @@ export type TenantId = number;
 export const DEFAULT_TENANT: TenantId = 0;
 export const INDEX_DATABASE: number = 2 * DATABASES_MAX;
 const TENANTS_BASE = 4 * DATABASES_MAX;
-/** The limit on tenant ids, chosen so that database ids fit in 31 bits. */
+/** The limit on tenant ids, chosen so that the database ids in a log fit in 31 bits. */
 export const TENANT_IDS_MAX: number = 2 ** 26;
 export const REPLIES_BASE: number = TENANTS_BASE + TENANT_IDS_MAX * DATABASE_COUNT;
+/** The distance from a named tenant's database to its staging area, which no log names. */
+const STAGING_OFFSET = TENANT_IDS_MAX * (DATABASE_COUNT + 1);
+/** The replies of all tenants have ids below this, and named tenants' staging areas above. */
+const STAGING_BASE = databaseId(1, 0) + STAGING_OFFSET;
 /** In the log and the change feed, an id is one byte, or this escape byte and four more. */
 export const WIDE_DATABASE = 255;
 
@@ -34,6 +39,7 @@ export function databaseId(tenant: TenantId, number: number): number {
 
 export function tenantOf(db: number): TenantId {
   if (db < TENANTS_BASE) return DEFAULT_TENANT;
+  if (db >= STAGING_BASE) return tenantOf(db - STAGING_OFFSET);
   return holdsReplies(db) ? db - REPLIES_BASE : Math.floor((db - TENANTS_BASE) / DATABASE_COUNT);
 }
 
@@ -42,9 +48,13 @@ export function databaseNumber(db: number): number {
   return db < TENANTS_BASE ? db : db % DATABASE_COUNT;
 }
 
-/** The staging area of a database of the default tenant. */
+/** The staging area of a database. It belongs to the same tenant. */
 export function stagingOf(db: number): number {
-  return DATABASES_MAX + db;
+  return db + (db < TENANTS_BASE ? DATABASES_MAX : STAGING_OFFSET);
+}
+
+export function isStaging(db: number): boolean {
+  return (db >= DATABASES_MAX && db < INDEX_DATABASE) || db >= STAGING_BASE;
 }
 
 /** The database of a tenant's idempotency keys. */
@@ -53,12 +63,12 @@ export function repliesOf(tenant: TenantId): number {
 }
 
 export function holdsReplies(db: number): boolean {
-  return db >= REPLIES_BASE;
+  return db >= REPLIES_BASE && db < STAGING_BASE;
 }
 
 /** Whether no client can select the database. */
 export function isInternal(db: number): boolean {
-  return db >= DATABASES_MAX && (db < TENANTS_BASE || holdsReplies(db));
+  return db >= DATABASES_MAX && (db < TENANTS_BASE || db >= REPLIES_BASE);
 }
 
 /** The databases that every state.db has a row for. Others get one with their first key. */

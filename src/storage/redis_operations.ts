@@ -146,6 +146,8 @@ export interface RedisOperations {
   readTogether(run: () => void): void;
   /** Like `find`, but does not count as a use of the key. */
   findWithoutUse(db: number, key: Bytes): KeyRecord | undefined;
+  /** Like `findWithoutUse`, but also finds a key of a slot that this shard does not own. */
+  findStored(db: number, key: Bytes): KeyRecord | undefined;
   /**
    * The time since this node last used a key, in seconds. 0 for a key that does not exist. It is
    * not part of the state and differs between nodes.
@@ -239,13 +241,16 @@ export interface RedisOperations {
   swap(dbA: number, dbB: number): void;
 
   // --- expiry --------------------------------------------------------------------------------
-  /** The earliest expiry of any stored key or element, or NO_EXPIRY. */
-  nextExpiryMs(): number;
+  /**
+   * The earliest expiry of a stored key or element of `db`, or NO_EXPIRY. Without `db`, this and
+   * `expired` cover what the cluster must delete: all tenants that do not follow a source.
+   */
+  nextExpiryMs(db?: number): number;
   /**
    * Up to `limit` keys that have expired by `timeMs`, or have such elements, earliest first. They
    * include hidden keys, which must expire too. They end early at GROUP_BYTES of names.
    */
-  expired(timeMs: number, limit: number): readonly KeyName[];
+  expired(timeMs: number, limit: number, db?: number): readonly KeyName[];
 
   /** The hash slots of this shard. `find`, listings, counts and listeners omit other slots. */
   readonly shards: ShardTable;
@@ -280,9 +285,10 @@ export interface StateLifecycle {
   setApplied(state: Readonly<AppliedState>, changesNoData?: boolean): void;
   /**
    * Makes all applied entries durable, and drops from memory what can be read again. Call it only
-   * between applied entries.
+   * between applied entries. With `dropsFilters`, lookups of missing keys use SQL again, as after a
+   * start.
    */
-  reload(): void;
+  reload(dropsFilters?: boolean): void;
   /**
    * Drops everything in memory, including unflushed changes. The applied state reverts to the
    * durable state, and the log must be replayed from there.

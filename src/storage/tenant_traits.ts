@@ -12,8 +12,6 @@ export interface TenantTraits {
    * its writes, lookups, message deliveries and event streams.
    */
   readonly isMetered: boolean;
-  /** Whether its writes are sent to replicas that speak Redis's protocol. */
-  readonly reachesReplicas: boolean;
   /** Whether its clients are ACL users. Otherwise its own passwords decide what they may do. */
   readonly hasUsers: boolean;
   /** Whether its clients may see and change the node, the cluster and the other tenants. */
@@ -25,7 +23,6 @@ const DEFAULT_TENANT_TRAITS: TenantTraits = {
   databaseCount: (configured) => configured,
   spaceShare: Infinity,
   isMetered: false,
-  reachesReplicas: true,
   hasUsers: true,
   administersNode: true,
 };
@@ -35,7 +32,6 @@ const NAMED_TENANT_TRAITS: TenantTraits = {
   databaseCount: () => DATABASE_COUNT,
   spaceShare: TENANT_SHARE,
   isMetered: true,
-  reachesReplicas: false,
   hasUsers: false,
   administersNode: false,
 };

@@ -1,7 +1,8 @@
 import { readFileSync, rmdirSync } from "node:fs";
-import { orThrow } from "../system/cluster/cluster.ts";
+import { type ClusterOptions, orThrow } from "../system/cluster/cluster.ts";
 import { freePort, sleep, startRedis, until } from "../system/harness.ts";
 import { RespClient, RespError } from "../system/resp_client.ts";
+import { succeeds } from "../system/shards/command_line.ts";
 import { TestShards } from "../system/shards/sharded.ts";
 import { drive, request } from "./driver.ts";
 import { capture, median } from "./load.ts";
@@ -23,38 +24,57 @@ export const SHARD_BENCHMARKS = {
   "large-key": benchLargeKey,
 };
 
-/** SETs a second of all shards, each with 50 clients and 25,000 keys. */
-async function writeRate(all: TestShards, requests: number, depth: number): Promise<number> {
+/** A cluster with a whole tenant on each shard. */
+interface Side {
+  readonly all: TestShards;
+  /** Of each shard's tenant. */
+  readonly passwords: readonly string[];
+}
+
+async function startSide(shardCount: number, options?: ClusterOptions): Promise<Side> {
+  const all = await TestShards.separate(shardCount, options);
+  await all.join();
+  const passwords: string[] = [];
+  for (const shard of all.shards.keys()) {
+    const name = `tenant${shard}`;
+    passwords.push(JSON.parse(await succeeds(all.node(0), `tenant add ${name} --json`)).password);
+    if (shard > 0) await succeeds(all.node(0), `tenant move ${name} ${await all.idOf(shard)}`);
+  }
+  return { all, passwords };
+}
+
+/** SETs a second of all tenants, each with 50 clients and 25,000 keys. */
+async function writeRate(
+  { all, passwords }: Side,
+  requests: number,
+  depth: number,
+): Promise<number> {
   const startMs = performance.now();
+  // redis-benchmark fails at the first error reply, such as MOVED.
   await Promise.all(all.nodes.map(({ port }, shard) => {
-    const flags = ["-p", port, "-n", requests, "-r", 25_000, "-P", depth, "-q"].map(String);
-    return capture("redis-benchmark", [
-      ...flags,
-      "SET",
-      `{${all.keyOn(shard)}}__rand_int__`,
-      VALUE,
-    ]);
+    const flags = ["-p", port, "-a", passwords[shard], "-n", requests, "-r", 25_000, "-P", depth];
+    return capture("redis-benchmark", [...flags.map(String), "-q", "SET", "__rand_int__", VALUE]);
   }));
   return requests * all.shards.length / (performance.now() - startMs) * 1000;
 }
 
 /** The median rates of one shard and of four, and their ratio. Ends the nodes. */
-async function compare(sides: readonly TestShards[], requests: number, depth: number) {
+async function compare(sides: readonly Side[], requests: number, depth: number) {
   const samples: number[][] = [[], []];
   for (let round = 0; round < ROUNDS; round++) {
     for (const [at, side] of sides.entries()) {
       samples[at].push(await writeRate(side, requests, depth));
     }
   }
-  for (const side of sides) await side.kill();
+  for (const { all } of sides) await all.kill();
   const [one, four] = samples.map(median);
   return [one.toFixed(0), four.toFixed(0), (four / one).toFixed(2)];
 }
 
 async function withLimitedProcessor(scale: number): Promise<string[]> {
-  const sides = [await TestShards.start(1), await TestShards.start(4)];
+  const sides = [await startSide(1), await startSide(4)];
   for (const side of sides) await writeRate(side, 800_000 * scale, 16);
-  const groups = sides.flatMap(({ nodes }) => nodes.map(({ pid }) => limitProcessor(pid, SHARE)));
+  const groups = sides.flatMap(({ all }) => all.nodes.map(({ pid }) => limitProcessor(pid, SHARE)));
   const cells = await compare(sides, 100_000 * scale, 16);
   for (const path of groups) rmdirSync(path);
   return ["a fifth of a core, pipelines of 16", ...cells];
@@ -62,7 +82,7 @@ async function withLimitedProcessor(scale: number): Promise<string[]> {
 
 async function withSlowDisk(scale: number): Promise<string[]> {
   const env = await slowDisk(FSYNC_MS);
-  const sides = [await TestShards.start(1, { env }), await TestShards.start(4, { env })];
+  const sides = [await startSide(1, { env }), await startSide(4, { env })];
   return [`fsyncs ${FSYNC_MS} ms longer`, ...await compare(sides, 5000 * scale, 1)];
 }
 

@@ -7,6 +7,7 @@ import { legacyTable } from "../../src/commands/scripting/legacy.ts";
 import { arityFits, findCommand } from "../../src/commands/table.ts";
 import { splitInline } from "../../src/resp/inline.ts";
 import { LocalRunner } from "./local_runner.ts";
+import { storedRunners } from "./typed_runner.ts";
 
 const STREAM = "XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XGROUP CREATE s g 0";
 const TRIMMED = `${STREAM}; XREADGROUP GROUP g c COUNT 1 STREAMS s >; XTRIM s MAXLEN 1; ` +
@@ -143,4 +144,22 @@ test.each([
 test("a script sees the addresses and the memory that it saw at version 7", () => {
   const script = "EVAL \"return tostring({}) .. ' ' .. collectgarbage('count')\" 0";
   expect(lastReply(7, script)).toContain("table: 0x40f6a8 19.953125");
+});
+
+test("a JSON write takes a marked path from version 14 on", () => {
+  const commands = `JSON.SET j $ '{"n":1,"o":{"n":2}}'; JSON.NUMINCRBY j "\\x00$..n" 1`;
+  expect(lastReply(13, commands)).toStartWith("-");
+  expect(lastReply(14, commands)).toContain("[3,2]");
+});
+
+const openStored = storedRunners();
+
+test("in a script, MEMORY USAGE samples five elements before version 14", () => {
+  const { ask, runner } = openStored();
+  ask(`RPUSH l a a a a a ${"b".repeat(601)}`);
+  const replies = [13, 14].map((version) => {
+    runner.context.version = version;
+    return ask("EVAL return(redis.call('MEMORY','USAGE','l')) 0");
+  });
+  expect(replies).toEqual([176, 776]);
 });

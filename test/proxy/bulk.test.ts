@@ -33,7 +33,7 @@ function start(seed: number, distanceMs = 40) {
   const nothing = () => {};
   const attempt = { id: "", confirm: nothing, settleSoon: nothing, end: nothing };
   const options = {
-    proxies: new Proxies({ standing: () => STANDING, members: () => [] } as never),
+    proxies: new Proxies({ standing: () => STANDING, members: () => [], roster: nothing } as never),
     server: {
       monotonicMs,
       metrics: {},

@@ -175,7 +175,11 @@ class Load {
     this.#done = (async () => {
       for (let at = 0; !this.#isOver; at++) {
         const present = nodes.filter((node) => node !== this.away);
-        await (this.#turn = this.#write(present[at % present.length]));
+        const node = present[at % present.length];
+        await (this.#turn = this.#write(node).catch((cause) => {
+          const logs = nodes.map(({ port, output }) => `--- ${port}\n${output.slice(-3000)}`);
+          throw new Error(`a write at port ${node.port} failed\n${logs.join("\n")}`, { cause });
+        }));
       }
     })();
   }

@@ -83,7 +83,7 @@ export class DistantCluster {
     for (const { name, group } of world.nodes) {
       world.proxyDistancesMs.set(name, group!.leadership.isLeader ? TRIP_MS / 2 : TRIP_MS);
     }
-    this.#proxy = new SimProxy(world, this.#random, world.nodes, bufferBytes);
+    this.#proxy = new SimProxy(world, this.#random, world.nodes, { bufferBytes });
     await this.pause(5000);
   }
 

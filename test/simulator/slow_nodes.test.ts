@@ -170,6 +170,19 @@ test.each([[1, 1], [3, 0]])(
   },
 );
 
+test("a leader whose log was slow a moment ago is replaced before clients get errors", async () => {
+  const { lag } = leader.group!.loopTime;
+  for (let writes = 0; writes < 2; writes++, await cluster.pause(3000)) {
+    const nowMs = leader.group!.monotonicMs();
+    lag.recordWrite(2100, nowMs - 2100, nowMs);
+  }
+  expect([lag.ms, elections()]).toEqual([2100, 0]);
+  leader.process!.block(cluster.scheduler.nowMs + 60_000);
+  const { reply, ms } = await call("follower", "INCR", "n");
+  expect(ms).toBeLessThan(4500);
+  expect([reply, elections()]).toEqual([1, 1]);
+});
+
 /** Sends a pipeline of reads every 20 ms. Returns how long it took until `isOver`. */
 async function sendPipelines(client: ReturnType<typeof send>, isOver: () => boolean) {
   const startMs = cluster.scheduler.nowMs;

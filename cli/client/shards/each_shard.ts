@@ -1,14 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { pushAll } from "../../../src/base/arrays.ts";
 import { utf8Decode } from "../../../src/base/bytes.ts";
-import type { SlotRange } from "../../../src/base/slots.ts";
-import type { Move } from "../../../src/commands/shards_view.ts";
-import type { Reply } from "../../../src/resp/reply.ts";
+import { countSlots, type SlotRange, SLOTS } from "../../../src/base/slots.ts";
+import { allSlots } from "../../../src/base/placement.ts";
+import type { Move, ShardsStatus } from "../../../src/commands/shards_view.ts";
+import { ErrorReply, type Reply } from "../../../src/resp/reply.ts";
 import { fieldsOf } from "../reply_fields.ts";
 import { ConnectionError, type RespClient } from "../resp_client.ts";
 import { RETRIES_MAX, RETRY_MS, retryIfBusy } from "../retry.ts";
 import type { ShardClients } from "./shard_clients.ts";
-import { hasEachSlotOnce, listShards } from "./topology.ts";
+import { hasEachSlotOnce, isSharded, isSpread, listShards } from "./topology.ts";
 
 const SLOTS_MOVED =
   "Slots have moved between shards meanwhile, so keys may be missing or repeated: " +
@@ -23,6 +24,8 @@ interface Ownership {
    */
   readonly version: string;
   readonly isMoving: boolean;
+  /** The number of slots that all shards have together. */
+  readonly slotCount: number;
 }
 
 /** Reads the keys of one shard. `checkSlots` throws if its slots have changed since the start. */
@@ -31,13 +34,20 @@ export type ShardReader = (client: RespClient, checkSlots: () => Promise<void>) 
 /**
  * Reads the shards one after the other, and closes `clients`. Waits up to a minute for each shard's
  * running moves. Throws ConnectionError unless every slot was read exactly once, from its owner.
+ * `scope`: whether the reader needs the slots of the client's tenant, or those of all tenants.
  */
-export async function readEachShard(clients: ShardClients, read: ShardReader): Promise<void> {
+export async function readEachShard(
+  clients: ShardClients,
+  read: ShardReader,
+  scope: "tenant" | "cluster" = "tenant",
+): Promise<void> {
+  const readOwnership = scope === "tenant" ? ownershipInTenant : ownershipInCluster;
   const coveredSlots: SlotRange[] = [];
+  let slotCount = SLOTS;
   try {
     // Shards without slots come last, because they are needed only if they have just got slots.
     for (const { name } of clients.shards.toSorted((a, b) => b.slots.length - a.slots.length)) {
-      if (hasEachSlotOnce(coveredSlots)) break;
+      if (hasEachSlotOnce(coveredSlots, slotCount)) break;
       const client = await clients.to(name);
       let initial = await readOwnership(client);
       for (let retry = 0; initial.isMoving && retry < RETRIES_MAX; retry++) {
@@ -52,42 +62,60 @@ export async function readEachShard(clients: ShardClients, read: ShardReader): P
       // Check even after a failed read, because a move is the more useful error.
       if (initial.slots.length > 0) await read(client, checkSlots).finally(checkSlots);
       pushAll(coveredSlots, initial.slots);
+      slotCount = initial.slotCount;
     }
   } finally {
     clients.close();
   }
-  if (!hasEachSlotOnce(coveredSlots)) throw new ConnectionError(SLOTS_MOVED);
+  if (!hasEachSlotOnce(coveredSlots, slotCount)) throw new ConnectionError(SLOTS_MOVED);
 }
 
-async function readOwnership(client: RespClient): Promise<Ownership> {
-  const moves = migrationsOf(await retryIfBusy(client, [LIST_MIGRATIONS])).filter((move) =>
-    !hasFailed(move)
-  );
+/** Call it after reading a whole tenant on one connection. Throws ConnectionError. */
+export async function throwIfSpread(client: RespClient): Promise<void> {
+  if (await isSharded(client) && await isSpread(client)) throw new ConnectionError(SLOTS_MOVED);
+}
+
+async function ownershipInTenant(client: RespClient): Promise<Ownership> {
+  const moves = migrationsOf(await retryIfBusy(client, [LIST_MIGRATIONS]));
   const [{ slots }] = await listShards(client);
+  return ownership(slots, moves, SLOTS);
+}
+
+async function ownershipInCluster(client: RespClient): Promise<Ownership> {
+  const { self, shards, placement } = await shardJson<ShardsStatus>(client, "STATUS");
+  if (placement === undefined) return await ownershipInTenant(client);
+  const { allSlots: slots = [] } = shards.find(({ id }) => id === self) ?? {};
+  const moves = await shardJson<Move[]>(client, "MOVES");
+  return ownership(slots, moves, countSlots([allSlots(placement)]));
+}
+
+/** The reply of a subcommand of RAFT.SHARD. Throws ConnectionError. */
+export async function shardJson<Value>(client: RespClient, subcommand: string): Promise<Value> {
+  const reply = await retryIfBusy(client, [["RAFT.SHARD", subcommand]]);
+  if (!(reply instanceof ErrorReply)) return JSON.parse(utf8Decode(String(reply)));
+  throw new ConnectionError(`Cannot find the shards of all tenants: ${utf8Decode(reply.text)}`);
+}
+
+function ownership(
+  slots: readonly SlotRange[],
+  moves: readonly Pick<Move, "name" | "phase">[],
+  slotCount: number,
+): Ownership {
   const finished = moves.filter(({ phase }) => phase === "success").map(({ name }) => name);
-  return { slots, version: `${slots} ${finished}`, isMoving: finished.length < moves.length };
+  const isMoving = moves.some((move) => move.phase !== "success" && !hasFailed(move));
+  return { slots, version: `${slots} ${finished}`, isMoving, slotCount };
 }
 
-export const LIST_MIGRATIONS = ["CLUSTER", "GETSLOTMIGRATIONS"] as const;
-
-/** A running or recent move from or to a shard. */
-export interface Migration extends Pick<Move, "name" | "phase" | "message"> {
-  /** As "0-99 200-200". */
-  readonly ranges: string;
-  readonly targetNode: string;
-}
+const LIST_MIGRATIONS = ["CLUSTER", "GETSLOTMIGRATIONS"] as const;
 
 /** Parses the reply to LIST_MIGRATIONS. A user without that permission sees none. */
-export function migrationsOf(reply: Reply): Migration[] {
+function migrationsOf(reply: Reply): Pick<Move, "name" | "phase">[] {
   return (Array.isArray(reply) ? reply : []).map(fieldsOf).map((fields) => ({
     name: String(fields.get("name")),
     phase: fields.get("state") as Move["phase"],
-    message: utf8Decode(String(fields.get("message"))),
-    ranges: String(fields.get("slot_ranges")),
-    targetNode: String(fields.get("target_node")),
   }));
 }
 
-export function hasFailed({ phase }: Migration): boolean {
+export function hasFailed({ phase }: Pick<Move, "phase">): boolean {
   return phase === "failed" || phase === "cancelled";
 }

@@ -2,7 +2,13 @@ import { waitForLookup } from "../../../src/sockets/lookups.ts";
 import { answerWithin, ConnectionError, type RespClient } from "../resp_client.ts";
 import { connectTo, type Listener, type ServerAddress } from "../server_address.ts";
 import { enterTenant } from "../tenant.ts";
-import { isSharded, type ListedShard, listShards } from "./topology.ts";
+import {
+  followsTenant,
+  identifyAsTool,
+  isSharded,
+  type ListedShard,
+  listShards,
+} from "./topology.ts";
 
 /** The timeout of a login, because a suspended node accepts connections but never answers. */
 const LOGIN_TIMEOUT_MS = 5000;
@@ -14,6 +20,7 @@ export type Dial = (node: Listener) => Promise<RespClient>;
 export function dialAs(address: ServerAddress, tenant?: string): Dial {
   return async ({ host, port, socket }) => {
     const client = await connectTo({ ...address, host: host || address.host, port, socket });
+    await identifyAsTool(client);
     if (tenant !== undefined) await enterTenant(client, address.password, tenant);
     return client;
   };
@@ -43,11 +50,16 @@ export class ShardClients {
   shards: readonly ListedShard[];
   readonly #dial: Dial;
   readonly #clientsByShard = new Map<string, Promise<RespClient>>();
+  readonly #nodesByClient = new WeakMap<RespClient, Listener>();
   #isClosed = false;
 
   constructor(shards: readonly ListedShard[], dial: Dial) {
     this.shards = shards;
-    this.#dial = dial;
+    this.#dial = async (node) => {
+      const client = await dial(node);
+      this.#nodesByClient.set(client, node);
+      return client;
+    };
   }
 
   /**
@@ -56,6 +68,15 @@ export class ShardClients {
    */
   static async of(client: RespClient, dial: Dial): Promise<ShardClients | undefined> {
     return await isSharded(client) ? new ShardClients(await listShards(client), dial) : undefined;
+  }
+
+  /**
+   * As `of`, for the data of `client`'s tenant. Also undefined if `client` reaches all of them
+   * through a proxy, whose ports for the shards may be closed to this machine.
+   */
+  static async ofTenant(client: RespClient, dial: Dial): Promise<ShardClients | undefined> {
+    const isRouted = await isSharded(client) && !await followsTenant(client);
+    return isRouted ? new ShardClients(await listShards(client), dial) : undefined;
   }
 
   /** The connection to a shard, if possible to its leader. Throws ConnectionError. */
@@ -72,6 +93,11 @@ export class ShardClients {
     opening.then((client) => client.closed.then(remove), remove);
     this.#clientsByShard.set(name, opening);
     return opening;
+  }
+
+  /** The node of a connection that `to` has returned. */
+  nodeOf(client: RespClient): Listener {
+    return this.#nodesByClient.get(client)!;
   }
 
   close(): void {

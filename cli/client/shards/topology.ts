@@ -1,10 +1,11 @@
-import { countSlots, slotMask, type SlotRange, SLOTS } from "../../../src/base/slots.ts";
-import { shortShardId } from "../../../src/commands/shards_view.ts";
+import { countSlots, merged, type SlotRange, SLOTS } from "../../../src/base/slots.ts";
+import { TOOLS_LIBRARY_NAME } from "../../../src/commands/shards_view.ts";
+import { shortShardId } from "../../../src/base/placement.ts";
 import { ErrorReply, type Reply } from "../../../src/resp/reply.ts";
 import { fieldsOf } from "../reply_fields.ts";
 import { rawReply } from "../format_reply.ts";
 import { ConnectionError, type Pipeline } from "../resp_client.ts";
-import { retryIfBusy } from "../retry.ts";
+import { readInfo, retryIfBusy } from "../retry.ts";
 import type { PeerAddress } from "../../peer_address.ts";
 
 /** A node with its client address. The host is "" if it equals the queried node's host. */
@@ -22,12 +23,29 @@ export interface ListedShard {
   readonly nodes: readonly ListedNode[];
 }
 
-/** Whether the server is a node of a Balsa cluster with several shards. Needs no permission. */
+/** Whether the server is a node of a Balsa cluster with several shards. */
 export async function isSharded(client: Pipeline): Promise<boolean> {
-  if (fieldsOf(await retryIfBusy(client, [["HELLO"]])).get("mode") !== "cluster") return false;
   const info = await retryIfBusy(client, [["INFO", "server"]]);
-  // A Redis Cluster has that mode too. If INFO is refused, assume Balsa.
-  return info instanceof ErrorReply || rawReply(info).includes("balsa_version:");
+  // A Redis Cluster has the mode "cluster" too. If INFO is refused, assume Balsa.
+  if (info instanceof ErrorReply) return await isSpread(client);
+  const text = rawReply(info);
+  return text.includes("balsa_version:") && /^(balsa_sharded:1|redis_mode:cluster)/m.test(text);
+}
+
+/** Whether the client's tenant follows the rules of Redis Cluster. Needs no permission. */
+export async function isSpread(client: Pipeline): Promise<boolean> {
+  return fieldsOf(await retryIfBusy(client, [["HELLO"]])).get("mode") === "cluster";
+}
+
+/** Whether a proxy takes the connection to the only shard of its tenant, wherever that moves. */
+export async function followsTenant(client: Pipeline): Promise<boolean> {
+  return (await readInfo(client, "server")).proxied === "1" && !await isSpread(client);
+}
+
+/** Marks a connection as the command line's, which may use any shard. */
+export async function identifyAsTool(client: Pipeline): Promise<void> {
+  // Behind a proxy, the PING takes the connection to the shard of its port.
+  await client.callAll([["CLIENT", "SETINFO", "LIB-NAME", TOOLS_LIBRARY_NAME], ["PING"]]);
 }
 
 /**
@@ -35,6 +53,7 @@ export async function isSharded(client: Pipeline): Promise<boolean> {
  * authoritative. Throws ConnectionError, even for an error reply.
  */
 export async function listShards(client: Pipeline): Promise<ListedShard[]> {
+  await identifyAsTool(client);
   const reply = await retryIfBusy(client, [["CLUSTER", "SHARDS"]]);
   if (reply instanceof ErrorReply) {
     throw new ConnectionError(`The server refuses to list its shards: ${reply.text}`);
@@ -62,6 +81,7 @@ export function redirectOf(reply: Reply): PeerAddress & { readonly isAsk: boolea
   return { host, port: Number(port), isAsk: code === "ASK" };
 }
 
-export function hasEachSlotOnce(ranges: readonly SlotRange[]): boolean {
-  return countSlots(ranges) === SLOTS && !slotMask(ranges).includes(0);
+/** `count`: the number of slots; by default, those of one tenant. */
+export function hasEachSlotOnce(ranges: readonly SlotRange[], count: number = SLOTS): boolean {
+  return countSlots(ranges) === count && countSlots(merged(ranges)) === count;
 }

@@ -65,7 +65,15 @@ const SUBCOMMANDS_SINCE: ReadonlyMap<Bytes, number> = new Map([
   ["cluster|getslotmigrations", SINCE.shards],
   ["cluster|cancelslotmigrations", SINCE.shards],
   ["raft.shard|fix", SINCE.laterClaims],
+  ["raft.shard|dependents", SINCE.wholeTenants],
+  ["raft.shard|keepwhole", SINCE.wholeTenants],
+  ["raft.shard|move", SINCE.wholeTenants],
+  ["raft.shard|moves", SINCE.wholeTenants],
+  ["raft.shard|spread", SINCE.wholeTenants],
   ["cluster|slot-stats", SINCE.slotStats],
+  ["sentinel|get-primary-addr-by-name", SINCE.valkeyDiscovery],
+  ["sentinel|primaries", SINCE.valkeyDiscovery],
+  ["sentinel|primary", SINCE.valkeyDiscovery],
 ]);
 
 /**

@@ -126,6 +126,17 @@ export const ownCommands: Descriptions = {
   "raft.node|help": own(HELP),
   "raft.shard": own({ ...CONTAINER, summary: "A container for commands on shards" }),
   "raft.shard|add": own({ summary: "Add an empty cluster as a shard", arguments: "address" }),
+  "raft.shard|dependents": own({
+    summary: "Get what spreading a tenant would end on this node",
+    arguments: "tenant",
+  }),
+  "raft.shard|keepwhole": own({ summary: "Have rebalances leave the default tenant on one shard" }),
+  "raft.shard|move": own({
+    summary: "Move slots of any tenants to another shard",
+    arguments: "shard-id first last",
+  }),
+  "raft.shard|moves": own({ summary: "Get the running and recent moves of this shard" }),
+  "raft.shard|spread": own({ summary: "Make a tenant a Redis Cluster", arguments: "tenant" }),
   "raft.shard|fix": own({ summary: "Give this shard the slots that have no owner" }),
   "raft.shard|remove": own({ summary: "Remove a shard that has no slots", arguments: "shard-id" }),
   "raft.shard|sizes": own({
@@ -162,6 +173,9 @@ export const ownCommands: Descriptions = {
   "sentinel|get-master-addr-by-name": sentinel("Get the address of the leader", "master-name"),
   "sentinel|masters": sentinel("Get the state of the leader under each known name"),
   "sentinel|master": sentinel("Get the state of the leader", "master-name"),
+  "sentinel|get-primary-addr-by-name": sentinel("Get the address of the leader", "primary-name"),
+  "sentinel|primaries": sentinel("Get the state of the leader under each known name"),
+  "sentinel|primary": sentinel("Get the state of the leader", "primary-name"),
   "sentinel|replicas": sentinel("Get the other nodes", "master-name"),
   "sentinel|slaves": sentinel("Get the other nodes", "master-name"),
   "sentinel|sentinels": sentinel("Get the other nodes as Sentinels", "master-name"),

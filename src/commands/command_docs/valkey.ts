@@ -1,4 +1,4 @@
-import { block, MULTIPLE } from "./arguments.ts";
+import { block, MULTIPLE, OPTIONAL } from "./arguments.ts";
 import type { Description, Descriptions } from "./describe.ts";
 
 const LOG_TYPE = "type:<SLOW|LARGE-REQUEST|LARGE-REPLY>";
@@ -35,6 +35,20 @@ export const valkeyCommands: Descriptions = {
   }),
   "cluster|getslotmigrations": migrationCommand("Returns the running and recent moves of slots."),
   "cluster|cancelslotmigrations": migrationCommand("Cancels the moves of slots from this shard."),
+  clusterscan: {
+    summary: "Iterates over the keys of all shards.",
+    since: "9.1.0",
+    group: "cluster",
+    complexity: "O(1) for every call. O(N) for each range of slots of a shard with N keys.",
+    arguments: [
+      "cursor@",
+      { name: "pattern", type: "pattern", token: "MATCH", ...OPTIONAL },
+      "[COUNT count#] [TYPE type] [SLOT slot#]",
+    ],
+    categories: ["@keyspace", "@read", "@slow"],
+    tips: ["nondeterministic_output", "request_policy:special", "response_policy:special"],
+    access: ["not_key"],
+  },
   delifeq: {
     summary: "Deletes a key if its value equals a string.",
     since: "9.0.0",

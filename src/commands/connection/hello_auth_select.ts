@@ -1,3 +1,4 @@
+import { tenantOf } from "../../storage/databases.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { REDIS_VERSION } from "../../constants.ts";
 import {
@@ -104,7 +105,7 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<R
 }
 
 function greeting({ client, node }: LocalContext): Reply {
-  const mode = node.shards.table.isSharded ? "cluster" : "standalone";
+  const mode = node.shards.table.isSpread(tenantOf(client.db)) ? "cluster" : "standalone";
   if (!client.isSentinel) {
     client.reportedRole = (client.isProxied ? node.proxiedRole : node.role).role;
   }

@@ -1,5 +1,6 @@
+import { clusterModeOf } from "../cluster_mode.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { countSlots, formatRanges, keySlot, rangesOf, slotMask, SLOTS } from "../../base/slots.ts";
+import { countSlots, formatRanges, keySlot, merged, SLOTS } from "../../base/slots.ts";
 import {
   err,
   ErrorReply,
@@ -12,6 +13,8 @@ import {
   SYNTAX_ERROR,
   VerbatimReply,
 } from "../../resp/reply.ts";
+import { tenantOf } from "../../storage/databases.ts";
+import { hashSlotsIn } from "../../base/placement.ts";
 import { hasEnded } from "../../storage/metadata/shard_state.ts";
 import type { Command, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -23,12 +26,16 @@ import type { LocalContext } from "../local_context.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { failureReply } from "../server/cluster_view.ts";
-import type { MoveRequest } from "../shards_view.ts";
+import { type MoveRequest, TOOLS_LIBRARY_NAME } from "../shards_view.ts";
 import { type Endpoint, idOf } from "./endpoints.ts";
 import { hostnameOf, type ListedShard, listShards, ownEpoch, preferredHost } from "./topology.ts";
 
-/** CLUSTER MIGRATESLOTS SLOTSRANGE start end [start end ...] NODE id [SLOTSRANGE ...] */
-function migrateSlots(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+/**
+ * CLUSTER MIGRATESLOTS SLOTSRANGE start end [start end ...] NODE id [SLOTSRANGE ...]
+ *
+ * Moves slots of the default tenant. Moving only some of them spreads that tenant.
+ */
+async function migrateSlots(context: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
   const shards = listShards(context);
   const [ownShard] = shards;
   const requests: MoveRequest[] = [];
@@ -42,7 +49,7 @@ function migrateSlots(context: LocalContext, argv: readonly Bytes[]): Reply | Pr
     if (args.length % 2 !== 0) return err("No end slot for final slot range");
     const ranges = parseRanges(args);
     if (ranges instanceof ErrorReply) return ranges;
-    const slots = rangesOf(slotMask(ranges)); // The same ranges, merged.
+    const slots = merged(ranges);
     if (countSlots(slots) !== countSlots(ranges)) return err("Slot ranges in migrations overlap");
     const targetId = argv[nodeAt + 1];
     const target = shards.find(({ endpoints }) => endpoints.some(({ id }) => id === targetId));
@@ -51,14 +58,21 @@ function migrateSlots(context: LocalContext, argv: readonly Bytes[]): Reply | Pr
     requests.push({ target: target.id, slots });
     at = nodeAt + 2;
   }
-  return context.node.shards.migrate(requests);
+  const { node, client } = context;
+  const isDividing = requests.some(({ slots }) => countSlots(slots) < SLOTS);
+  const spread = isDividing
+    ? await node.shards.spread(tenantOf(client.db), /* isForced */ false)
+    : OK;
+  return spread instanceof ErrorReply ? spread : node.shards.migrate(requests);
 }
 
 /** CLUSTER GETSLOTMIGRATIONS: newest first. */
 function getSlotMigrations(context: LocalContext): Reply {
   const { self, moves } = context.node.shards.table.state;
   const masters = new Map(listShards(context).map(({ id, endpoints }) => [id, endpoints[0].id]));
-  return moves.toReversed().map((move) =>
+  const block = context.node.shards.table.baseOf(tenantOf(context.client.db)) / SLOTS;
+  const ofTenant = moves.map((move) => ({ ...move, slots: hashSlotsIn(move.slots, block) }));
+  return ofTenant.filter(({ slots }) => slots.length > 0).reverse().map((move) =>
     new MapReply([
       ["name", move.name],
       ["operation", move.source === self ? "EXPORT" : "IMPORT"],
@@ -89,12 +103,18 @@ const NO_CLUSTER = err("This instance has cluster support disabled");
 const NO_SETSLOT = err(
   "slots move in one step: use CLUSTER MIGRATESLOTS SLOTSRANGE start end NODE id, or balsa shard rebalance",
 );
+/** These libraries switch to Cluster mode if CLUSTER SLOTS succeeds, and then refuse more commands. */
+const DETECTING_LIBRARIES = /^(rueidis|valkey)$/;
 const NO_SLOT = err("Invalid slot");
 const INVALID_COUNT = err("Invalid slot or number of keys");
 const LEADS_ALREADY = err("You should send CLUSTER FAILOVER to a replica");
 
 function configValue({ node }: LocalContext, name: Bytes): Bytes | undefined {
   return node.configGet(name)[0]?.[1];
+}
+
+function endpointTypeOf(context: LocalContext): Bytes | undefined {
+  return context.client.isProxied ? "ip" : configValue(context, "cluster-preferred-endpoint-type");
 }
 
 function healthOf({ isConnected, isLoading }: Endpoint["member"]): "online" | "loading" | "fail" {
@@ -104,7 +124,7 @@ function healthOf({ isConnected, isLoading }: Endpoint["member"]): "online" | "l
 
 /** CLUSTER SLOTS: each range with the nodes of its shard. The leader is the master. */
 function slots(context: LocalContext): Reply {
-  const endpointType = configValue(context, "cluster-preferred-endpoint-type");
+  const endpointType = endpointTypeOf(context);
   return listShards(context).flatMap(({ slots, endpoints }) => {
     if (endpoints[0].port === 0) return [];
     const listed = endpoints.filter(({ member }, i) => i === 0 || healthOf(member) === "online");
@@ -120,7 +140,7 @@ function slots(context: LocalContext): Reply {
 
 /** CLUSTER SHARDS */
 function shards(context: LocalContext): Reply {
-  const endpointType = configValue(context, "cluster-preferred-endpoint-type");
+  const endpointType = endpointTypeOf(context);
   const describe = (endpoint: Endpoint, i: number, applied: number) =>
     mapOf({
       id: endpoint.id,
@@ -168,7 +188,7 @@ function nodeLines({ endpoints, slots, epoch }: ListedShard): string[] {
 function nodes(context: LocalContext): Reply {
   // A client that probes the server's mode would take a reply for Redis Cluster, and then refuse
   // commands on several keys.
-  if (context.client.isProbingMode && !context.node.shards.table.isSharded) return NO_CLUSTER;
+  if (context.client.isProbingMode && !clusterModeOf(context).isSpread) return NO_CLUSTER;
   const lines = listShards(context).flatMap(nodeLines);
   return new VerbatimReply("txt", lines.map((line) => `${line}\n`).join(""));
 }
@@ -209,14 +229,25 @@ function failureReports(context: LocalContext, [, , wantedId]: readonly Bytes[])
   return Number(!found.member.isConnected);
 }
 
-/**
- * Reports "cluster support disabled" behind a proxy, or with one shard and `cluster-enabled no`.
- */
+/** Reports "cluster support disabled" to a client that sees a standalone Redis. */
 function ifEnabled(run: LocalRun): LocalRun {
+  return (context, argv) => clusterModeOf(context).isEnabled ? run(context, argv) : NO_CLUSTER;
+}
+
+/**
+ * Like `ifEnabled`, for the commands by which a Cluster client finds the shards. With several shards,
+ * they also work at the ordinary port of a proxy, and for the tools of an administrator.
+ */
+function listing(run: LocalRun): LocalRun {
   return (context, argv) => {
-    const isDisabled = context.client.isProxied ||
-      (!context.node.shards.table.isSharded && configValue(context, "cluster-enabled") === "no");
-    return isDisabled ? NO_CLUSTER : run(context, argv);
+    const { client, node } = context;
+    const isWanted = client.isProxied
+      ? client.proxyFront !== undefined && configValue(context, "cluster-enabled") !== "no" &&
+        !DETECTING_LIBRARIES.test(client.libName)
+      : client.libName === TOOLS_LIBRARY_NAME;
+    const isListed = clusterModeOf(context).isEnabled || (node.shards.table.isSharded && isWanted);
+    client.knowsSlots ||= isListed;
+    return isListed ? run(context, argv) : NO_CLUSTER;
   };
 }
 
@@ -270,11 +301,15 @@ function parseSlot(text: Bytes): number | undefined {
   return slot === undefined || slot < 0 || slot >= SLOTS ? undefined : slot;
 }
 
+function ownsHashSlot({ ops: { shards }, tenantId }: DataContext, slot: number): boolean {
+  return shards.owns(shards.baseOf(tenantId) + slot);
+}
+
 /** CLUSTER COUNTKEYSINSLOT slot: reads all keys. */
 function countKeys(context: DataContext, argv: readonly Bytes[]): Reply {
   const slot = parseSlot(argv[2]);
   if (slot === undefined) return parseOffset(argv[2]) === undefined ? NOT_INTEGER : NO_SLOT;
-  if (!context.ops.shards.owns(slot)) return 0;
+  if (!ownsHashSlot(context, slot)) return 0;
   let count = 0;
   for (const key of context.ops.keys(context.db)) if (keySlot(key) === slot) count++;
   return count;
@@ -287,7 +322,7 @@ function keysInSlot(context: DataContext, argv: readonly Bytes[]): Reply {
   if (parseOffset(argv[2]) === undefined || count === undefined) return NOT_INTEGER;
   if (slot === undefined || count < 0) return INVALID_COUNT;
   const found: Bytes[] = [];
-  if (count === 0 || !context.ops.shards.owns(slot)) return found;
+  if (count === 0 || !ownsHashSlot(context, slot)) return found;
   for (const key of context.ops.keys(context.db)) {
     if (keySlot(key) !== slot || context.findSilently(key) === undefined) continue;
     context.chargeReply(key.length);
@@ -363,9 +398,9 @@ export const clusterCommands: readonly Command[] = [
     ["nodes", 2, ifEnabled(nodes)],
     ["replicas", 3, ifEnabled(replicas)],
     ["saveconfig", 2, () => OK],
-    ["shards", 2, ifEnabled(shards)],
+    ["shards", 2, listing(shards)],
     ["slaves", 3, ifEnabled(replicas)],
-    ["slots", 2, ifEnabled(slots)],
+    ["slots", 2, listing(slots)],
     ["setslot", -4, () => NO_SETSLOT],
     ...slotMigrationCommands,
     ...REFUSED_SUBCOMMANDS.map(([name, arity]) => [name, arity, refuse] as const),
@@ -415,7 +450,7 @@ function slotStats(context: DataContext, argv: readonly Bytes[]): Reply {
     ops.work.listedKeys = 0; // So that each database gets the lower charge of a first listing.
     for (const key of ops.keys(db)) counts[keySlot(key)]++;
   }
-  const owned = [...counts.keys()].filter((slot) => ops.shards.owns(slot));
+  const owned = [...counts.keys()].filter((slot) => ownsHashSlot(context, slot));
   return choose(owned, counts).map((slot) => [slot, new MapReply([["key-count", counts[slot]]])]);
 }
 

@@ -110,3 +110,15 @@ export function idOf(
   return clusterId.slice(0, CLUSTER_DIGITS).padEnd(CLUSTER_DIGITS, "0") +
     memberId.toString(16).padStart(MEMBER_DIGITS, "0");
 }
+
+/**
+ * This node as clients on other machines reach it; undefined if it listens only on loopback, or has
+ * no such port.
+ */
+export function remoteEndpoint(
+  status: Pick<ClusterStatus, "clusterId" | "nodeId" | "members">,
+  isSecure: boolean,
+): Endpoint | undefined {
+  const own = endpointsOf(status, "cluster", { isSecure }).find(({ isThisNode }) => isThisNode);
+  return LOOPBACK.test(own?.member.announcement?.listenHost ?? "") ? undefined : own;
+}

@@ -8,6 +8,8 @@ import type { LocalContext } from "../local_context.ts";
 import { failureReply } from "../server/cluster_view.ts";
 import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 import { replicasAmong } from "./sentinel_port.ts";
+import { tenantOf } from "../../storage/databases.ts";
+import { endpointsOfShard } from "./topology.ts";
 import { redactRange } from "../redact.ts";
 
 const NO_SUCH_MASTER = err("No such master with that name");
@@ -27,8 +29,14 @@ function withLeader(run: LocalRun): LocalRun {
   };
 }
 
-/** The members, with the leader first. An isolated node does not know who leads now. */
+/**
+ * The members of the tenant's shard, with the leader first. An isolated node does not know who leads
+ * now.
+ */
 function instances(context: LocalContext): readonly Endpoint[] {
+  const { client, node: { shards: { table } } } = context;
+  const home = table.homeOf(tenantOf(client.db)) ?? table.state.self;
+  if (home !== table.state.self) return endpointsOfShard(table.state, home, client, "sentinel");
   const endpoints = endpointsFor(context, "sentinel");
   if (!context.node.cluster.isIsolated) return endpoints;
   return endpoints.map((each) => ({ ...each, member: { ...each.member, isLeader: false } }));
@@ -196,11 +204,11 @@ const HELP = [
   "    Check if enough nodes are connected to elect a leader.",
   "FAILOVER <master-name>",
   "    Hand leadership to another node.",
-  "GET-MASTER-ADDR-BY-NAME <master-name>",
+  "GET-MASTER-ADDR-BY-NAME|GET-PRIMARY-ADDR-BY-NAME <master-name>",
   "    Return the address of the leader.",
-  "MASTER <master-name>",
+  "MASTER|PRIMARY <master-name>",
   "    Show the state of the leader.",
-  "MASTERS",
+  "MASTERS|PRIMARIES",
   "    Show the state of the leader under each known name.",
   "MYID",
   "    Return the id of this node.",
@@ -218,6 +226,9 @@ const SUBCOMMANDS: readonly Subcommand[] = [
   ["get-master-addr-by-name", 3, withLeader(masterAddress)],
   ["masters", 2, withLeader(masters)],
   ["master", 3, withLeader(master)],
+  ["get-primary-addr-by-name", 3, withLeader(masterAddress)],
+  ["primaries", 2, withLeader(masters)],
+  ["primary", 3, withLeader(master)],
   ["replicas", 3, replicas],
   ["slaves", 3, replicas],
   ["sentinels", 3, sentinels],

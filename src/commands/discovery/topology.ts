@@ -1,14 +1,25 @@
+import { clusterModeOf } from "../cluster_mode.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { type SlotRange, SLOTS } from "../../base/slots.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { DEFAULT_TENANT, tenantOf } from "../../storage/databases.ts";
+import type { ProxyFront } from "../client_view.ts";
 import {
+  runsInBlock,
   type ShardId,
   type ShardNode,
   type ShardState,
+  type SlotRun,
   slotsOf,
 } from "../../storage/metadata/shard_state.ts";
 import type { LocalContext } from "../local_context.ts";
-import { type Endpoint, endpointsFor, endpointsOf, type Viewpoint } from "./endpoints.ts";
+import {
+  type Endpoint,
+  endpointsFor,
+  endpointsOf,
+  type Protocol,
+  type Viewpoint,
+} from "./endpoints.ts";
 
 /** A shard as one client sees it. */
 export interface ListedShard {
@@ -27,22 +38,36 @@ export interface ListedShard {
  * epoch is this sum plus its term, so it grows with each election and each move. It must grow,
  * because clients treat an unchanged epoch as proof that a node still has the same slots.
  */
-function slotEpochs({ runs }: ShardState): number {
+function slotEpochs(runs: readonly SlotRun[]): number {
   return runs.reduce((sum, [first, last, , epoch]) => sum + (last - first + 1) * epoch, 0);
 }
 
-export function ownEpoch({ node }: LocalContext): number {
-  return node.cluster.status().term + slotEpochs(node.shards.table.state);
+/** The owners of the slots of the client's tenant, by hash slot. */
+function tenantRuns({ node: { shards: { table } }, client }: LocalContext): SlotRun[] {
+  const base = table.baseOf(tenantOf(client.db));
+  return runsInBlock(table.state.runs, base)
+    .map(([first, last, ...claim]) => [first - base, last - base, ...claim]);
 }
 
-/** The shards with a known address, this node's first. */
+export function ownEpoch(context: LocalContext): number {
+  return context.node.cluster.status().term + slotEpochs(tenantRuns(context));
+}
+
+/**
+ * The shards with a known address, this node's first. Of the other shards, a whole tenant sees only
+ * its home, unless it is the default tenant, which administers the cluster.
+ */
 export function listShards(context: LocalContext): readonly ListedShard[] {
   const { table: { isSharded, state }, waitsToBeAdded } = context.node.shards;
   const { clusterId, term, applied } = context.node.cluster.status();
-  const slotEpochSum = slotEpochs(state);
-  const endpoints = ownEndpoints(context);
+  const { proxyFront, db } = context.client;
+  const runs = tenantRuns(context);
+  const slotEpochSum = slotEpochs(runs);
+  const endpoints = proxyFront
+    ? proxyEndpoints(proxyFront, clusterId, /* isThisNode */ true)
+    : ownEndpoints(context);
   let slots: readonly SlotRange[] = [];
-  if (!waitsToBeAdded) slots = isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]];
+  if (!waitsToBeAdded) slots = isSharded ? slotsOf(runs, state.self) : [[0, SLOTS - 1]];
   const own: ListedShard = {
     id: isSharded ? state.self : clusterId,
     slots,
@@ -53,13 +78,29 @@ export function listShards(context: LocalContext): readonly ListedShard[] {
   };
   const others = state.roster.shards.filter(({ id }) => id !== state.self).map(({ id }) => ({
     id,
-    slots: slotsOf(state.runs, id),
-    endpoints: endpointsOfShard(state, id, context.client),
+    slots: slotsOf(runs, id),
+    endpoints: proxyFront
+      ? proxyEndpoints(proxyFront, id)
+      : endpointsOfShard(state, id, context.client),
     epoch: (state.nodes[id]?.term ?? 0) + slotEpochSum,
     applied: state.nodes[id]?.applied ?? 0,
     isUp: !state.nodes[id]?.isDown,
-  }));
+  })).filter(({ slots }) =>
+    slots.length > 0 || tenantOf(db) === DEFAULT_TENANT || clusterModeOf(context).isSpread
+  );
   return [own, ...others].filter(({ endpoints }) => endpoints.length > 0);
+}
+
+/** A shard as a proxy's client sees it: one master that never fails. Empty if it has no port. */
+export function proxyEndpoints(
+  { host, shardPorts }: ProxyFront,
+  id: ShardId,
+  isThisNode = false,
+): readonly Endpoint[] {
+  const address = `${host}:0`;
+  const master = { id: 0, address, role: "voter", isLeader: true, isConnected: true } as const;
+  const members = [{ ...master, clientPort: shardPorts[id] }];
+  return endpointsOf({ clusterId: id, nodeId: isThisNode ? 0 : -1, members }, "cluster", {});
 }
 
 /**
@@ -83,10 +124,11 @@ export function endpointsOfShard(
   state: ShardState,
   id: ShardId,
   viewpoint: Viewpoint,
+  protocol: Protocol = "cluster",
 ): readonly Endpoint[] {
   const { members = [], isDown = false } = state.nodes[id] ?? {};
   const shown = isDown ? members.map((member) => ({ ...member, isConnected: false })) : members;
-  const all = endpointsOf({ clusterId: id, nodeId: 0, members: shown }, "cluster", viewpoint);
+  const all = endpointsOf({ clusterId: id, nodeId: 0, members: shown }, protocol, viewpoint);
   const foreign = all.filter(({ member }) => (member as ShardNode).isForeign);
   if (foreign.length === 0) return all;
   return all.filter((each) => !foreign.includes(each)).concat(foreign.map((each) => {
@@ -111,5 +153,7 @@ export function preferredHost(type: Bytes | undefined, endpoint: Endpoint): Byte
 /** The reply that sends a client to the master of a slot. */
 export function movedReply(slot: number, master: Endpoint | undefined, type: Bytes): ErrorReply {
   if (master === undefined) return new ErrorReply("CLUSTERDOWN Hash slot not served");
-  return new ErrorReply(`MOVED ${slot} ${preferredHost(type, master) ?? ""}:${master.port}`);
+  return new ErrorReply(
+    `MOVED ${slot % SLOTS} ${preferredHost(type, master) ?? ""}:${master.port}`,
+  );
 }

@@ -66,7 +66,7 @@ function randomField(context: DataContext, hash: HashOperations): Bytes {
 function hscan(context: DataContext, argv: readonly Bytes[]): Reply {
   const cursor = parseCursor(argv[2]);
   if (cursor instanceof ErrorReply) return cursor;
-  const record = context.find(argv[1]);
+  const record = context.findSilently(argv[1]);
   const hash = context.read(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
   if (hash === undefined) return ["0", []];

@@ -20,7 +20,9 @@ function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
   if (args.length % 2 !== 0 || args.length === 0) return wrongArity("sflush");
   const ranges = parseRanges(args);
   if (ranges instanceof ErrorReply) return ranges;
-  const flushMask = slotMask(ranges).map((bit, slot) => context.ops.shards.owns(slot) ? bit : 0);
+  const { shards } = context.ops;
+  const base = shards.baseOf(context.tenantId);
+  const flushMask = slotMask(ranges).map((bit, slot) => shards.owns(base + slot) ? bit : 0);
   if (flushMask.every((bit) => bit === 1)) {
     context.ops.deleteAll(context.db);
     context.onFlush();

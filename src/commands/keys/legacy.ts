@@ -1,8 +1,11 @@
+import { mapped } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import type { PagedOperations } from "../../storage/collections/types.ts";
+import type { CollectionType, PagedOperations } from "../../storage/collections/types.ts";
+import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
+import type { ModuleTypeName } from "../../storage/types.ts";
 import type { DataContext } from "../data_context.ts";
 import type { DataRun } from "../define.ts";
 import { globMatches } from "../glob.ts";
@@ -143,4 +146,48 @@ export function legacyHasRightFooter(context: DataContext, payload: Bytes): bool
 export function legacyDecodePayload(payload: Bytes, version: number): DumpedValue | undefined {
   if (LATER_TYPES.has(payload.charCodeAt(0))) return undefined;
   return readValue(payload.slice(0, -FOOTER_BYTES), "redis", /* work */ undefined, version);
+}
+
+type CoreCollectionType = Exclude<CollectionType, ModuleTypeName>;
+
+/** For the legacy MEMORY USAGE: the mean size of the first `samples` elements; 0: of all. */
+export function legacyElementBytes(
+  context: DataContext,
+  key: Bytes,
+  type: CoreCollectionType,
+  samples: number,
+): number {
+  let bytes = 0;
+  let count = 0;
+  for (const size of elementSizes(context, key, type)) {
+    bytes += size;
+    if (++count === samples) break;
+  }
+  return bytes / Math.max(1, count);
+}
+
+function elementSizes(
+  { ops, db }: DataContext,
+  key: Bytes,
+  type: CoreCollectionType,
+): Iterable<number> {
+  const scoreBytes = 8;
+  switch (type) {
+    case "list":
+      return mapped(ops.collection(db, key, type)!.values(0), (item) => item.length);
+    case "set":
+      return mapped(ops.collection(db, key, type)!.members(), (member) => member.length);
+    case "zset": {
+      const zset = ops.collection(db, key, type)!;
+      return mapped(zset.range(0, zset.size - 1), ({ name }) => name.length + scoreBytes);
+    }
+    case "hash": {
+      const entries = ops.collection(db, key, type)!.entries();
+      return mapped(entries, ([name, { value }]) => name.length + value.length);
+    }
+    case "stream": {
+      const entries = ops.collection(db, key, type)!.range(ID_ZERO, ID_MAX);
+      return mapped(entries, ({ words }) => words.reduce((sum, word) => sum + word.length, 0));
+    }
+  }
 }

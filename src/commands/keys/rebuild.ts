@@ -170,7 +170,7 @@ function restorePart(context: DataContext, [, key, data]: readonly Bytes[]): Rep
   const type = context.find(key)?.type;
   if (data === "") {
     if (type === undefined) return NO_SUCH_KEY;
-    context.effects?.cannotReplicate(context.db, "a large value was restored in parts");
+    context.effects?.cannotReplicate("a large value was restored in parts");
     return OK;
   }
   try {

@@ -97,6 +97,16 @@ function scan(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = parseScanOptions(argv, 2, "keys");
   if (options instanceof ErrorReply) return options;
   if (context.version < SINCE.stableCursors) return legacyScan(context, cursor, options);
+  return scanKeys(context, cursor, options);
+}
+
+/** Returns the next cursor and a page of keys, without those that `isWanted` rejects. */
+export function scanKeys(
+  context: DataContext,
+  cursor: number,
+  options: ScanOptions,
+  isWanted?: (key: Bytes) => boolean,
+): [cursor: Bytes, keys: Bytes[]] {
   const { ops, db } = context;
   const { pattern, type, withTypes } = options;
   const page = pageAt(context, cursor, options.count, {
@@ -107,6 +117,7 @@ function scan(context: DataContext, argv: readonly Bytes[]): Reply {
   });
   const found: Bytes[] = [];
   for (const key of page.found ?? []) {
+    if (isWanted !== undefined && !isWanted(key.key)) continue;
     if (pattern !== undefined && !globMatches(pattern, key.key, context.ops.work)) continue;
     if ((type !== undefined && key.type !== type) || !context.isListed(db, key)) continue;
     found.push(key.key);

@@ -83,7 +83,7 @@ const NO_SUBSCRIBERS: SubscriberCounts = { names: () => [], nameCount: () => 0, 
  * READONLY.
  */
 function reportedSubscribers({ client, node }: LocalContext): SubscriberCounts {
-  if (node.shards.table.isSharded) return node.pubsub.here;
+  if (node.shards.table.isSpread(tenantOf(client.db))) return node.pubsub.here;
   if (!client.isReadOnly) return node.pubsub;
   const { leader, nodeId } = node.cluster.status();
   return (leader || node.sentinel.lastLeader || nodeId) === nodeId ? node.pubsub : NO_SUBSCRIBERS;

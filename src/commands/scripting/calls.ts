@@ -331,7 +331,7 @@ export class ScriptCalls implements ScriptHost {
     // Only the client's node forwards the message to other shards.
     const isForAll = space === "channel" && ops.shards.isSharded && callObserver !== undefined;
     outlets.publish(tenant.id, space, argv[1], argv[2], isForAll);
-    if (tenant.traits.reachesReplicas) this.#context.effects?.add(argv);
+    this.#context.effects?.add(argv);
     return reply;
   }
 
@@ -416,7 +416,7 @@ export class ScriptCalls implements ScriptHost {
       );
     }
     const { isReplica, isFromSource, ops: { shards } } = this.#context;
-    const slotRefusal = this.#slots === undefined && shards.isSharded
+    const slotRefusal = this.#slots === undefined && shards.isSpread(this.#context.tenantId)
       ? legacyCallRefusal(shards, command, argv)
       : this.#slots?.refusal(shards, command, argv);
     if (slotRefusal !== undefined) return slotRefusal;

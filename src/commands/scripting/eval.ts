@@ -191,9 +191,16 @@ export function runLua(
 ): Reply {
   const surroundings = surroundingsOf(context);
   const keys = argv.slice(3, 3 + keyCount);
-  const checksSlots = context.ops.shards.isSharded && context.version >= SINCE.scriptSlotFlags;
+  const { ops: { shards }, tenantId } = context;
+  const checksSlots = shards.isSpread(tenantId) && context.version >= SINCE.scriptSlotFlags;
   if (checksSlots && slots === "none") return NO_CLUSTER;
-  const scriptSlots = checksSlots ? new ScriptSlots(slots === "one", keys[0]) : undefined;
+  const scriptSlots = checksSlots
+    ? new ScriptSlots(
+      tenantId,
+      slots === "one",
+      keys.length > 0 ? shards.slotOf(context.db, keys[0]) : undefined,
+    )
+    : undefined;
   const calls = new ScriptCalls(context, surroundings, commands, {
     source,
     isReadOnly,

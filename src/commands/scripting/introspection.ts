@@ -60,17 +60,17 @@ export function introspect(
 /** The fields of INFO that follow from the replicated state. */
 function replicatedInfo(context: DataContext, names: readonly string[]): Reply {
   const { ops, tenantId, isReplica } = context;
-  const { isSharded } = ops.shards;
+  const isSpread = ops.shards.isSpread(tenantId);
   const sections: Record<string, () => string[]> = {
     Server: () => [
       `redis_version:${REDIS_VERSION}`,
-      `redis_mode:${isSharded ? "cluster" : "standalone"}`,
+      `redis_mode:${isSpread ? "cluster" : "standalone"}`,
       "arch_bits:64",
       `server_time_usec:${Math.floor(context.wallUs)}`,
     ],
     Persistence: () => ["loading:0", "aof_enabled:1"],
     Replication: () => [`role:${isReplica ? "slave" : "master"}`],
-    Cluster: () => [`cluster_enabled:${Number(isSharded)}`],
+    Cluster: () => [`cluster_enabled:${Number(isSpread)}`],
     Keyspace: () =>
       ops.databases(tenantId).filter((db) => ops.size(db) > 0).sort((a, b) => a - b).map((db) =>
         `db${databaseNumber(db)}:keys=${ops.size(db)},expires=${ops.sizeWithExpiry(db)},avg_ttl=0`

@@ -1,3 +1,4 @@
+import { clusterModeOf } from "../cluster_mode.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { REDIS_VERSION } from "../../constants.ts";
@@ -27,7 +28,7 @@ import { wait, waitAof } from "./wait.ts";
 const NO_FILTERS = err("a file has always all data: FUNCTION DUMP returns functions alone");
 const INVALID_PORT = err("Invalid master port");
 
-/** REPLICAOF host port | NO ONE: makes the whole cluster a replica of that server, or ends that. */
+/** REPLICAOF host port | NO ONE: makes the client's tenant a replica of that server, or ends that. */
 function replicaof({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   if (optionName(argv[1]) === "no" && optionName(argv[2]) === "one") return node.follow();
   const port = parseInt64(argv[2]);
@@ -142,8 +143,8 @@ export const serverCommands: readonly Command[] = [
   localCommand("time", 1, time, { ...IN_TURN, readOnlyToken: true }),
   localCommand("lolwut", -1, lolwut),
   localCommand("shutdown", -1, shutdown, { inMulti: "refused", noHttp: true }),
-  localCommand("wait", 3, wait),
-  localCommand("waitaof", 4, waitAof, { needsDisks: () => true }),
+  localCommand("wait", 3, wait, { blocksClient: true }),
+  localCommand("waitaof", 4, waitAof, { blocksClient: true, needsDisks: () => true }),
   localCommand("role", 1, role, IN_TURN),
   localCommand("monitor", 1, monitor, { noHttp: true }),
   localCommand("lastsave", 1, lastSave, IN_TURN),
@@ -176,7 +177,7 @@ export function info(context: LocalContext, argv: readonly Bytes[]): Reply {
     : [...new Set(argv.slice(1).map((name) => name.toLowerCase()))];
   const { client, node } = context;
   if (client.isSentinel) return new VerbatimReply("txt", sentinelInfo(context, sections));
-  const text = node.info(sections, client.isProxied);
+  const text = node.info(sections, { isProxied: client.isProxied, mode: clusterModeOf(context) });
   if (text.includes("# Replication\r\n")) client.reportedRole = node.role.role;
   return new VerbatimReply("txt", text);
 }

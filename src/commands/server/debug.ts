@@ -79,9 +79,9 @@ const HELP_LINES = [
   "    false, bignum.",
   "QUICKLIST-PACKED-THRESHOLD <size>",
   "    Accepted; elements of a list are held alike whatever their size.",
-  "RELOAD [NOSAVE|NOFLUSH|MERGE]",
+  "RELOAD [NOSAVE|NOFLUSH|MERGE|FILTERS]",
   "    Write what is in memory to state.db, forget it, and read it from there again.",
-  "    Options are accepted. LOADAOF does the same.",
+  "    FILTERS also drops the filters of key names. LOADAOF does the same as RELOAD.",
   "REPLYBUFFER <PEAK-RESET-TIME <ms>|RESIZING <0|1>>",
   "    Accepted; replies have no buffer of a size of its own.",
   "SET-ACTIVE-EXPIRE <0|1>",
@@ -122,10 +122,10 @@ function debug({ node, client }: LocalContext, argv: readonly Bytes[]): Reply {
 
 function reload(node: NodeView, argv: readonly Bytes[]): Reply {
   const options = argv.slice(2).map(optionName);
-  if (options.some((option) => !["nosave", "noflush", "merge"].includes(option))) {
+  if (options.some((option) => !["nosave", "noflush", "merge", "filters"].includes(option))) {
     return err("DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.");
   }
-  node.reload();
+  node.reload(options.includes("filters"));
   return OK;
 }
 

@@ -190,6 +190,15 @@ const ADVICE: Readonly<Record<string, (sources: ReportSources) => readonly strin
   "log-io": () => [
     "The loop waited for the files of the log. Use a faster disk, or --log-writer worker.",
   ],
+  "disk-read": () => [
+    "The loop waited for keys that were not in memory: use a faster disk, or a larger --cache-mb.",
+  ],
+  "snapshot": () => [
+    "The node installed a snapshot, because it had fallen too far behind the leader.",
+  ],
+  "paused": () => [
+    "The process hardly ran: it was stopped, swapped out, or at its CPU limit, or its machine was.",
+  ],
   "flush": () => [
     "Changes come faster than state.db takes them: use a faster disk, or a larger --cache-mb.",
   ],

@@ -4,7 +4,7 @@ import { localContainer } from "../define_local.ts";
 import { formatShortDouble } from "../numbers/double.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import { memoryUsage } from "../keys/object.ts";
+import { memoryUsage } from "../keys/memory_usage.ts";
 
 const DOCTOR_TEXT =
   "Balsa keeps its data in SQLite on disk and has no memory detectors. What the " +

@@ -2,6 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { keySlot } from "../../base/slots.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { ShardTable } from "../../storage/metadata/shards.ts";
 import { loadedCatalog } from "../acl/catalog.ts";
 import type { RunnableCommand } from "../command.ts";
@@ -26,10 +27,11 @@ const LEGACY_NON_LOCAL = new ErrorReply(`${NON_LOCAL.text} script`);
 const SECOND_SLOT = err("Script attempted to access keys that do not hash to the same slot");
 const NO_FLUSH = err("Script attempted to flush while slots are taken over");
 const NO_SEARCH = err(
-  "Search is not available with several shards, as an index would cover only one of them",
+  "Search is not available in a spread tenant, as an index would cover only one of several shards",
 );
 const NO_LABELS = err(
-  "Queries by label are not available with several shards, as they would cover only one of them",
+  "Queries by label are not available in a spread tenant, as they would cover only one of several " +
+    "shards",
 );
 const NO_REPLICAS = err(
   "A replica would get only one of several shards: use balsa export to copy all of them",
@@ -38,13 +40,15 @@ const NO_SOURCE = err(
   "REPLICAOF not allowed in cluster mode: use balsa import, which sends each key to its shard",
 );
 
-/** The commands that a sharded cluster rejects, by name or by prefix up to "." or "|". */
+/** The commands that a spread tenant cannot use, by name or by prefix up to "." or "|". */
 const REFUSALS: ReadonlyMap<string, ErrorReply> = new Map([
   ["ft.", NO_SEARCH],
   ["search.", NO_SEARCH],
   [
     "sentinel|",
-    err("This cluster has several shards, so no single master: use a Redis Cluster client"),
+    err(
+      "This tenant is spread over several shards, so it has no single master: use a Redis Cluster client",
+    ),
   ],
   ...["mget", "mrange", "mrevrange", "queryindex"].map((name) =>
     [`ts.${name}`, NO_LABELS] as const
@@ -55,6 +59,14 @@ const REFUSALS: ReadonlyMap<string, ErrorReply> = new Map([
   ["psync", NO_REPLICAS],
   ["sync", NO_REPLICAS],
 ]);
+
+/** The commands on data that each shard runs for itself, whichever tenant it serves. */
+const USER_CHANGES = /^acl\|/;
+/** A named tenant's pause must stop its writes. The default tenant's is for the connected shard. */
+const PAUSES = /^client\|(un)?pause$/;
+/** The local commands that use the data or the messages of their tenant. */
+const LOCAL_DATA_COMMANDS =
+  /^(ft\.|search\.|(s?publish|[ps]?subscribe|watch|vsim|vlinks|migrate|replicaof|slaveof|p?sync)$)/;
 
 /**
  * The slot belongs to another shard. The client's node adds the address, which is not in the log.
@@ -73,10 +85,11 @@ type Router = (argv: readonly Bytes[]) => Route;
 /** The router of each command by its name. `routeOf` adds the others at their first use. */
 const routers = new Map<string, Router>([
   ["spublish", (argv) => keySlot(argv[1])],
+  ["clusterscan", (argv) => argv[1].includes("{") ? keySlot(argv[1]) : undefined],
   ["ssubscribe", (argv) => routeOfKeys(argv.slice(1))],
 ]);
 
-/** The route of one request, as a client or a script sends it. */
+/** The route of one request by the rules of Redis Cluster, with a hash slot as its slot. */
 export function routeOf(command: RunnableCommand, argv: readonly Bytes[]): Route {
   let router = routers.get(command.name);
   if (router === undefined) {
@@ -139,18 +152,39 @@ export function joinRoutes(a: Route, b: Route): Route {
 }
 
 /**
- * Like `routeOf`, but also rejects a flush that would delete the keys of an incoming move, which
- * the source shard may already have released. Such keys are hidden until this shard owns their
- * slots, and their phase is "complete" once all have arrived.
+ * The route of a tenant's request. For a spread tenant, this also rejects a flush that would delete
+ * the keys of an incoming move, which the source shard may already have released. Such keys are
+ * hidden until this shard owns their slots, and their phase is "complete" once all have arrived.
  */
 export function routeIn(
   shards: ShardTable,
+  tenant: TenantId,
   command: RunnableCommand,
   argv: readonly Bytes[],
 ): Route {
+  const base = shards.baseOf(tenant);
+  const route = routeOf(command, argv);
+  if (!shards.isSpread(tenant)) {
+    if (!needsHome(tenant, command)) return undefined;
+    // Any slot of the block would do, but a Cluster client corrects only the slot that MOVED names.
+    return typeof route === "number" ? base + route : base;
+  }
   const isRefused = shards.hasHidden && /^(flushdb|flushall|sflush)$/.test(command.name) &&
-    shards.state.hidden.some(({ phase }) => phase === "complete");
-  return isRefused ? TAKING_OVER : routeOf(command, argv);
+    shards.state.hidden.some(({ phase, slots }) =>
+      phase === "complete" && shards.hasSlotsAmong(tenant, slots)
+    );
+  if (isRefused) return TAKING_OVER;
+  return typeof route === "number" ? base + route : route;
+}
+
+/**
+ * Whether only the home of a whole tenant can run a command. The default tenant's messages reach
+ * all shards, because its Cluster clients know all nodes, and may subscribe at any of them.
+ */
+function needsHome(tenant: TenantId, { name, path }: RunnableCommand): boolean {
+  if (path !== "local") return !USER_CHANGES.test(name);
+  if (tenant !== DEFAULT_TENANT) return LOCAL_DATA_COMMANDS.test(name) || PAUSES.test(name);
+  return LOCAL_DATA_COMMANDS.test(name) && !/^p?subscribe/.test(name);
 }
 
 /**
@@ -162,17 +196,19 @@ export function routeRefusal(shards: ShardTable, route: Route): ErrorReply | und
 }
 
 /**
- * Checks that the calls of a script stay on this shard, and with `isOneSlot` in one slot. A
- * violation is an error and not MOVED, because the script may already have written.
+ * Checks that the calls of a spread tenant's script stay on this shard, and with `isOneSlot` in one
+ * slot. A violation is an error and not MOVED, because the script may already have written.
  */
 export class ScriptSlots {
+  readonly #tenant: TenantId;
   readonly #isOneSlot: boolean;
   /** The slot of the script's declared keys, or else of the first key that it uses. */
   #slot: number | undefined;
 
-  constructor(isOneSlot: boolean, firstKey: Bytes | undefined) {
+  constructor(tenant: TenantId, isOneSlot: boolean, firstSlot: number | undefined) {
+    this.#tenant = tenant;
     this.#isOneSlot = isOneSlot;
-    this.#slot = isOneSlot && firstKey !== undefined ? keySlot(firstKey) : undefined;
+    this.#slot = firstSlot;
   }
 
   refusal(
@@ -180,7 +216,7 @@ export class ScriptSlots {
     command: RunnableCommand,
     argv: readonly Bytes[],
   ): ErrorReply | undefined {
-    const route = routeIn(shards, command, argv);
+    const route = routeIn(shards, this.#tenant, command, argv);
     if (route === TAKING_OVER) return NO_FLUSH;
     if (route === CROSS_SLOT) {
       return err(
@@ -195,13 +231,13 @@ export class ScriptSlots {
   }
 }
 
-/** `ScriptSlots.refusal` before version 8. */
+/** `ScriptSlots.refusal` before version 8, when all tenants had the default tenant's slots. */
 export function legacyCallRefusal(
   shards: ShardTable,
   command: RunnableCommand,
   argv: readonly Bytes[],
 ): ErrorReply | undefined {
-  const refusal = routeRefusal(shards, routeIn(shards, command, argv));
+  const refusal = routeRefusal(shards, routeIn(shards, DEFAULT_TENANT, command, argv));
   if (refusal === TAKING_OVER) return NO_FLUSH;
   return refusal instanceof Moved ? LEGACY_NON_LOCAL : refusal;
 }

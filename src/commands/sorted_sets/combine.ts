@@ -122,7 +122,9 @@ type Input = SortedSetOperations | SetOperations | undefined | ErrorReply;
 function findInput(context: DataContext, key: Bytes): Input {
   const type = context.find(key)?.type;
   if (type === undefined) return undefined;
-  return type === "zset" || type === "set" ? context.read(key, type) : WRONG_TYPE;
+  if (type !== "zset" && type !== "set") return WRONG_TYPE;
+  // A tenant is charged for a second lookup, as in all versions, but the key is one keyspace hit.
+  return context.findSilently(key) && context.ops.collection(context.db, key, type);
 }
 
 function sourceOf(input: Input, weight: number): Source {

@@ -1,8 +1,10 @@
+import { ALL_WHOLE, blockOf, BLOCKS } from "../../base/placement.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { TENANTS_MAX } from "../../constants.ts";
 import { err, type ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { TENANT_IDS_MAX, type TenantId, tenantOf } from "../../storage/databases.ts";
+import { restartPositions } from "../../storage/metadata/stays.ts";
 import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -46,7 +48,7 @@ export function noSuchTenant(name: Bytes): ErrorReply {
 function add(context: DataContext, name: Bytes, [hash, ...pairs]: readonly Bytes[]): Reply {
   const tenants = context.tenants;
   const settings = context.settings!;
-  if (context.isReplica) {
+  if (context.isReplica && context.version < SINCE.tenantReplication) {
     return err("A cluster that follows another server has no tenants: run REPLICAOF NO ONE first");
   }
   if (tenants.find(name) !== undefined) {
@@ -55,11 +57,22 @@ function add(context: DataContext, name: Bytes, [hash, ...pairs]: readonly Bytes
   if (tenants.size >= TENANTS_MAX) {
     return err(`A cluster has at most ${TENANTS_MAX} tenants: remove one first`);
   }
-  const id = Number(settings.find(LAST_TENANT_ID_SETTING) ?? 0) + 1;
+  const id = nextId(context);
   if (id > TENANT_IDS_MAX) return err(`A cluster can add at most ${TENANT_IDS_MAX} tenants in all`);
   settings.set(LAST_TENANT_ID_SETTING, String(id));
   const credentials = [{ hash, isReadOnly: false }];
   return set(context, { id, name, credentials, limits: DEFAULT_LIMITS, settings: {} }, pairs);
+}
+
+/** The next id whose slots are free, so that a new tenant is whole, and moves without others. */
+function nextId({ tenants, settings, ops, version }: DataContext): TenantId {
+  let id = Number(settings!.find(LAST_TENANT_ID_SETTING) ?? 0) + 1;
+  if (id < BLOCKS || version < SINCE.wholeTenants) return id;
+  const { placement = ALL_WHOLE } = ops.shards.state.roster;
+  const inUse = Array.from(tenants.all, (each) => blockOf(placement, each.id));
+  const taken = new Set([0, ...placement.spread, ...inUse]);
+  while (taken.size < BLOCKS && taken.has(blockOf(placement, id))) id++;
+  return id;
 }
 
 /** `set tenant (parameter value) …`, with limits and settings in their canonical forms. */
@@ -116,13 +129,21 @@ function replace(context: DataContext, tenant: TenantDefinition, [name]: readonl
   const source = context.tenants.find(name);
   if (source === undefined) return noSuchTenant(name);
   if (source === tenant) return err("A tenant cannot replace itself");
+  // The tenant would otherwise follow that server with its own, unrelated, `masterauth`.
+  if (context.sources!.isFollowing(source.id)) {
+    return err(`Tenant '${name}' follows another server: run REPLICAOF NO ONE there first`);
+  }
   deleteData(context, tenant.id);
   context.tenants.delete(name);
+  restartPositions(context, source.id);
   return store(context, { ...tenant, id: source.id, replacedAt: context.ops.applied.index + 1 });
 }
 
 /** Deletes everything that a removed tenant has stored. */
-export function deleteData({ ops, scripting, idempotency, held }: DataContext, id: TenantId): void {
+export function deleteData(context: DataContext, id: TenantId): void {
+  const { ops, scripting, idempotency, held, sources, streams } = context;
+  sources!.delete(id);
+  streams!.delete(id);
   ops.deleteTenant(id);
   held?.flush((db) => tenantOf(db) === id);
   scripting!.deleteTenant(id);

@@ -28,6 +28,14 @@ const SETTINGS = [
  * the cluster's value.
  */
 const LEVELS: readonly string[] = ["durability", "consistency", "pop-delivery"];
+/** The parameters of a tenant's REPLICAOF. Only an administrator may read or set them. */
+const SOURCE_SETTINGS = [
+  "masterauth",
+  "masteruser",
+  "tls-replication",
+  "replica-serve-stale-data",
+] as const;
+export type SourceSetting = typeof SOURCE_SETTINGS[number];
 /** The value of a level that means "inherit the cluster's value". */
 const INHERITED_LEVEL = "default";
 /** The maximum length of a value that a tenant gives a parameter by CONFIG SET. */
@@ -54,8 +62,17 @@ function isPerTenant(parameter: ConfigParameter): boolean {
 }
 
 /** A tenant's value of a parameter. It never depends on the default tenant's. */
-export function settingOf({ settings }: TenantDefinition, name: typeof SETTINGS[number]): Bytes {
+export function settingOf(
+  { settings }: Pick<TenantDefinition, "settings">,
+  name: typeof SETTINGS[number] | SourceSetting,
+): Bytes {
   return settings[name] ?? PARAMETERS_BY_NAME.get(name)!.value;
+}
+
+/** The parameter of a tenant's REPLICAOF with this name or alias; undefined for other names. */
+export function sourceSettingNamed(name: Bytes): SourceSetting | undefined {
+  const parameter = PARAMETERS_BY_NAME.get(name.toLowerCase());
+  return SOURCE_SETTINGS.find((each) => each === parameter?.name);
 }
 
 /** A tenant's own levels by name, or "default" where it inherits the cluster's level. */

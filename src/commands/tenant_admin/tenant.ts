@@ -8,6 +8,7 @@ import { localContainer, type LocalRun, type LocalTraits } from "../define_local
 import { helpReply } from "../help.ts";
 import type { LocalContext, NodeView } from "../local_context.ts";
 import { optionName } from "../parse.ts";
+import { shortShardId } from "../../base/placement.ts";
 import { DEFAULT_LIMITS } from "../tenants/limits.ts";
 import { newTenantPassword } from "../tenants/passwords.ts";
 import { noSuchTenant } from "./change.ts";
@@ -73,14 +74,16 @@ async function list({ node, client }: LocalContext, argv: readonly Bytes[]): Pro
 
 /** A tenant's entry in TENANT LIST. */
 export function describeTenant(
-  node: Pick<NodeView, "tenants">,
+  node: Pick<NodeView, "tenants" | "shards">,
   tenant: TenantDefinition,
 ): MapReply {
   const { keys, usedBytes, indexes, connections, commands, rejected } = node.tenants.usage(tenant);
+  const { table } = node.shards;
   const readOnlyCount = tenant.credentials.filter(({ isReadOnly }) => isReadOnly).length;
   return new MapReply(Object.entries({
     name: tenant.name,
     id: tenant.id,
+    ...table.isSharded && { shard: shortShardId(table.homeOf(tenant.id) ?? "spread") },
     keys,
     "used-memory": usedBytes,
     indexes,

@@ -1,7 +1,10 @@
 import type { RunnableCommand } from "../command.ts";
 
-/** Who may run a command: any client of a tenant, one that may write, or no tenant. */
-export type TenantPermission = "read" | "write" | "none";
+/**
+ * Who may run a command in a tenant: any client, one that may write, an administrator after
+ * TENANT USE, or nobody.
+ */
+export type TenantPermission = "read" | "write" | "administrator" | "none";
 
 /**
  * Classifies all local commands, and the data commands whose table entries name no keys. A line
@@ -24,8 +27,9 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "slowlog| get len",
     "memory| doctor malloc-stats purge stats",
     "sentinel| get-master-addr-by-name masters master replicas slaves sentinels ckquorum myid",
+    "sentinel| get-primary-addr-by-name primaries primary",
     "cluster| info keyslot myid myshardid nodes replicas shards slaves slots",
-    "cluster| countkeysinslot getkeysinslot slot-stats",
+    "cluster| countkeysinslot getkeysinslot slot-stats getslotmigrations",
     "pubsub| channels numsub numpat shardchannels shardnumsub",
     "himport| prepare discard discardall",
     "eval_ro evalsha_ro fcall_ro randomkey dbsize keys scan scannames vsim vlinks",
@@ -44,11 +48,15 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "ft.create ft.alter ft.dropindex ft.drop ft.aliasadd ft.aliasupdate ft.aliasdel",
     "ft._createifnx ft._alterifnx ft._dropindexifx ft._dropifx ft._aliasaddifnx ft._aliasdelifx",
     "search.create search.drop search.reindex search.aliasadd search.aliasdel",
+    // A replica only reads, but its stream and its full syncs burden the cluster as writes do.
+    "psync sync replconf",
   ],
+  // A live migration needs these. REPLICAOF makes the cluster connect to any address.
+  administrator: ["replicaof slaveof", "client| pause unpause"],
   none: [
-    "shutdown save bgsave bgrewriteaof replicaof slaveof psync sync replconf failover migrate",
+    "shutdown save bgsave bgrewriteaof failover migrate",
     "debug pfselftest raft.transfer_leader raft.snapshot raft.backup",
-    "client| pause unpause no-evict",
+    "client| no-evict",
     "acl| setuser deluser dryrun load save log resttoken",
     "config| rewrite",
     "commandlog| get len reset",
@@ -56,8 +64,8 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "latency| doctor graph histogram history latest reset",
     "raft.cluster| clear init join resume status verify",
     "raft.node| add list promote remove",
-    "raft.shard| add fix remove sizes status sync",
-    "cluster| migrateslots getslotmigrations cancelslotmigrations",
+    "raft.shard| add dependents fix keepwhole move moves remove sizes spread status sync",
+    "cluster| migrateslots cancelslotmigrations",
     "sentinel| failover reset pending-scripts flushconfig monitor remove set",
     "cluster| count-failure-reports failover links saveconfig addslots addslotsrange bumpepoch",
     "cluster| delslots delslotsrange flushslots forget meet replicate reset set-config-epoch setslot",

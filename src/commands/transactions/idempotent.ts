@@ -84,7 +84,8 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   // The reply migrates with the command's slot, or with every slot if the command has none.
   const route = context.version >= SINCE.shards ? routeOf(command, inner) : undefined;
   const slot = typeof route === "number" ? route : undefined;
-  context.ops.shards.noteChange(context.ops.applied.index + 1, slot);
+  const { shards, applied } = context.ops;
+  shards.noteChange(applied.index + 1, slot === undefined ? slot : shards.baseOf(tenantId) + slot);
   if (context.version >= SINCE.repliesAsData && packedReply.length > SMALL_VALUE_BYTES) {
     context.ops.work.memory.keep(packedReply.length);
   }

@@ -1,13 +1,19 @@
 import { type Bytes, toBuffer, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { MessageCursor } from "../../base/log_place.ts";
-import type { Change, EntryChanges } from "../../server/features/monitoring/change_feed.ts";
-import { databaseNumber } from "../../server/features/tenants/ids.ts";
+import type {
+  Change,
+  EntryChanges,
+  FeedPlace,
+  Stay,
+} from "../../server/features/monitoring/change_feed.ts";
+import { databaseNumber, type TenantId } from "../../server/features/tenants/ids.ts";
 import { CHUNK_CHARS, type EventSource, lastEvent } from "./event_stream.ts";
-import { type ChangeSource, HttpProblem, notWithShards } from "../http/types.ts";
+import type { Departure } from "../http/protocol/response.ts";
+import { type ChangeSource, HttpProblem } from "../http/types.ts";
 
 /** The position of a reader, which has received all changes before the entry `index`. */
 export interface ChangeCursor {
-  /** The entry's position as clients see it. `timelines` converts it to and from a log index. */
+  /** The entry's position as clients see it. `indexOf` converts it to a log index. */
   readonly index: number;
   /** How many changes of the entry `index` the reader has received; Infinity: all of them. */
   readonly seen: number;
@@ -15,6 +21,7 @@ export interface ChangeCursor {
 
 /** The changes that a reader receives. */
 export interface ChangeFilter {
+  readonly tenant: TenantId;
   readonly prefix: Bytes;
   /** Whether the reader sees the database with this id. */
   readonly sees: (db: number) => boolean;
@@ -24,13 +31,14 @@ export interface ChangeStreamOwner {
   readonly onClose: () => void;
   /** Announces an allocation. Returns whether the process has enough memory for it. */
   readonly hasSpace: (bytes: number) => boolean;
-  /** Whether a proxy may move the stream to another node. */
-  readonly isMovable?: boolean;
 }
 
-export const NO_FEED: HttpProblem = notWithShards(
-  "The change feed",
-  "subscribe to the keyspace notifications of each shard",
+export const TOO_SLOW_EVENT: string = droppedEvent("too slow: nothing was read for a while");
+
+const NO_FEED = new HttpProblem(
+  409,
+  "ERR A tenant that is spread over several shards has no change feed: " +
+    "subscribe to the keyspace notifications of each shard",
 );
 
 /**
@@ -44,9 +52,24 @@ export function parseCursor(text: string): ChangeCursor | undefined {
   return { index: Number(index), seen: change === undefined ? Infinity : Number(change) + 1 };
 }
 
-/** The position of a reader that a proxy has moved here: the inverse of `ChangeStream.cursor`. */
-export function movedCursor({ position, ordinal }: MessageCursor): ChangeCursor {
+/** The inverse of `toMessageCursor`. */
+export function fromMessageCursor({ position, ordinal }: MessageCursor): ChangeCursor {
   return { index: position, seen: ordinal === Number.MAX_SAFE_INTEGER ? Infinity : ordinal };
+}
+
+/** A reader's position in the form that proxies and other nodes get. */
+export function toMessageCursor({ index, seen }: ChangeCursor): MessageCursor {
+  return { position: index, ordinal: Math.min(seen, Number.MAX_SAFE_INTEGER), published: [] };
+}
+
+/** The position up to which a reader has all changes. */
+export function completePosition({ index, seen }: ChangeCursor): number {
+  return seen === Infinity ? index : index - 1;
+}
+
+/** The error for a reader whose changes are on no shard. */
+export function placeProblem(place: FeedPlace & { kind: "gone" | "spread" }): HttpProblem {
+  return place.kind === "spread" ? NO_FEED : trimmedProblem(place.oldest);
 }
 
 /**
@@ -55,26 +78,53 @@ export function movedCursor({ position, ordinal }: MessageCursor): ChangeCursor 
  */
 export function goneProblem(
   changes: ChangeSource,
+  stay: Stay,
   cursor: ChangeCursor,
   replacedAt = 0,
 ): HttpProblem | undefined {
   const trimmedIndex = Math.max(changes.trimmedIndex, replacedAt);
-  const index = changes.timelines.indexOf(cursor.index);
+  const index = indexOf(changes, stay, cursor);
   // A reader that is within an entry still needs that entry.
   const indexMin = cursor.seen === Infinity ? trimmedIndex : trimmedIndex + 1;
   if (index !== undefined && index >= indexMin) return undefined;
-  const oldest = changes.timelines.positionOf(trimmedIndex + 1);
-  const text = index === undefined
-    ? `ERR index ${cursor.index} was lost in a crash or a restore: read the data again`
-    : `ERR the changes before index ${oldest} are gone`;
+  const firstKept = changes.timelines.positionOf(trimmedIndex + 1) + stay.offset;
+  const lastPosition = stay.end?.position ?? Infinity;
+  const oldest = Math.max(stay.after + 1, Math.min(firstKept, lastPosition + 1));
+  return index === undefined ? lostProblem(cursor, oldest) : trimmedProblem(oldest);
+}
+
+export function lostProblem({ index }: ChangeCursor, oldest: number): HttpProblem {
+  const text = `ERR index ${index} was lost in a crash or a restore: read the data again`;
   return new HttpProblem(410, text, { members: { oldest } });
 }
 
-/** Streams the changes after a cursor, then new ones, as far as they pass a filter. */
+function trimmedProblem(oldest: number): HttpProblem {
+  const text = `ERR the changes before index ${oldest} are gone`;
+  return new HttpProblem(410, text, { members: { oldest } });
+}
+
+/** The log index of a cursor's entry; undefined if that entry is lost. */
+function indexOf(changes: ChangeSource, stay: Stay, cursor: ChangeCursor): number | undefined {
+  return changes.timelines.indexOf(cursor.index - stay.offset);
+}
+
+/** The last event of a reader that cannot continue because of this error. */
+export function problemEvent({ status, text, members }: HttpProblem, cause = ""): string {
+  if (status !== 409 && status !== 410) return lastEvent("end", text);
+  const event = droppedEvent(cause + text.slice("ERR ".length), members);
+  // The id resets the reader's position, which is invalid even if the tenant is whole again.
+  return status === 409 ? `id: 0\n${event}` : event;
+}
+
+/**
+ * Streams the changes after a cursor, then new ones, as far as they pass a filter. It ends with a
+ * `departure` where the changes continue on another shard.
+ */
 export class ChangeStream implements EventSource {
   isOver = false;
   isDropped = false;
-  readonly cursor: EventSource["cursor"];
+  departure: Departure | undefined;
+  readonly cursor = (): MessageCursor => toMessageCursor(this.#cursor);
   readonly #changes: ChangeSource;
   readonly #filter: ChangeFilter;
   readonly #owner: ChangeStreamOwner;
@@ -91,38 +141,42 @@ export class ChangeStream implements EventSource {
     this.#cursor = cursor;
     this.#filter = filter;
     this.#owner = owner;
-    if (!owner.isMovable) return;
-    this.cursor = () => {
-      const { index, seen } = this.#cursor;
-      return { position: index, ordinal: Math.min(seen, Number.MAX_SAFE_INTEGER), published: [] };
-    };
   }
 
   next(): string {
     // The ID lets a reader resume that has received no event yet.
     let text = this.#hasSentOpening ? "" : this.#commentWithId("changes");
     this.#hasSentOpening = true;
-    if (this.#changes.isSharded) {
-      this.isOver = true;
-      // The id resets the reader's position, as another shard's log may be the one that remains.
-      return `${text}id: 0\n${droppedEvent(NO_FEED.text.slice("ERR ".length))}`;
-    }
     for (;;) {
-      const index = this.#changes.timelines.indexOf(this.#cursor.index);
-      const gone = goneProblem(this.#changes, this.#cursor);
+      const place = this.#changes.locate(this.#filter.tenant, completePosition(this.#cursor));
+      if (place.kind !== "here") return text + this.#endAt(place);
+      const { stay, stay: { end } } = place;
+      const index = indexOf(this.#changes, stay, this.#cursor);
+      const gone = goneProblem(this.#changes, stay, this.#cursor);
       if (gone !== undefined) {
         this.isOver = this.isDropped = true;
-        const cause = index === undefined ? "" : "too slow: ";
-        return text + droppedEvent(cause + gone.text.slice("ERR ".length), gone.members);
+        return text + problemEvent(gone, index === undefined ? "" : "too slow: ");
       }
       const lastCompleteIndex = this.#cursor.seen === Infinity ? index! : index! - 1;
-      const entries = this.#changes.read(lastCompleteIndex);
-      if (entries.length === 0) return text;
+      const read = this.#changes.read(lastCompleteIndex);
+      const entries = end === undefined ? read : read.filter((entry) => entry.index <= end.index);
       for (const entry of entries) {
-        text += this.#eventsOf(entry);
+        text += this.#eventsOf(entry, stay);
         if (text.length >= CHUNK_CHARS || this.isOver) return text;
       }
+      if (entries.length > 0) continue;
+      if (end === undefined || !this.#changes.isReadable(end.index)) return text;
+      this.#cursor = { index: end.position, seen: Infinity };
     }
+  }
+
+  /** Ends the stream, because this shard does not have the next changes. Returns the last text. */
+  #endAt(place: Exclude<FeedPlace, { kind: "here" }>): string {
+    this.isOver = true;
+    if (place.kind !== "elsewhere") return problemEvent(placeProblem(place));
+    const { shard, until } = place;
+    this.departure = { shard, until, cursor: toMessageCursor(this.#cursor) };
+    return "";
   }
 
   heartbeat(): string {
@@ -137,7 +191,7 @@ export class ChangeStream implements EventSource {
 
   dropAsTooSlow(): string {
     this.isOver = this.isDropped = true;
-    return droppedEvent("too slow: nothing was read for a while");
+    return TOO_SLOW_EVENT;
   }
 
   lastEvents(reason: string): string {
@@ -149,9 +203,9 @@ export class ChangeStream implements EventSource {
   }
 
   /** The next events of an entry, up to about `CHUNK_CHARS`. */
-  #eventsOf(entry: EntryChanges): string {
+  #eventsOf(entry: EntryChanges, { offset }: Stay): string {
     const { changes } = entry;
-    const position = this.#changes.timelines.positionOf(entry.index);
+    const position = this.#changes.timelines.positionOf(entry.index) + offset;
     const shared = sharedEvents(entry, position);
     let text = "";
     let at = position === this.#cursor.index ? this.#cursor.seen : 0;
@@ -192,8 +246,8 @@ function conversionBytes(key: Bytes): number {
 const EVENT_CACHE = new WeakMap<EntryChanges, { index: number; events: string[] }>();
 
 /**
- * The cached events of an entry at position `index`. A late report of lost writes changes the
- * position, which invalidates the cache.
+ * The cached events of an entry at position `index`. Another position invalidates the cache: after
+ * a late report of lost writes, or for a tenant with another offset.
  */
 function sharedEvents(entry: EntryChanges, index: number): string[] {
   if (EVENT_CACHE.get(entry)?.index !== index) EVENT_CACHE.set(entry, { index, events: [] });
@@ -223,6 +277,9 @@ function changeJson(index: number, timeMs: number, change: Change): string {
   return JSON.stringify({ ...head, key: text, keyBase64: toBuffer(key).toString("base64") });
 }
 
-function droppedEvent(reason: string, members: Readonly<Record<string, number>> = {}): string {
+export function droppedEvent(
+  reason: string,
+  members: Readonly<Record<string, number>> = {},
+): string {
   return lastEvent("dropped", JSON.stringify({ error: reason, ...members }));
 }

@@ -1,7 +1,9 @@
 import { type Bytes, countChars, isAscii, utf8Decode } from "../../base/bytes.ts";
 import type { PushReply } from "../../resp/reply.ts";
 import { MovedSubscriber } from "../../server/features/pubsub/moved_subscriber.ts";
+import { PlacedPush } from "../../server/features/pubsub/places.ts";
 import type { StreamMove } from "../http/types.ts";
+import type { TenantHome } from "./tenant_home.ts";
 import type { PubSub, Subscription } from "../../server/features/pubsub/pubsub.ts";
 import { LineStream, type LineStreamOptions } from "./line_stream.ts";
 import type { SharedMessages } from "../../server/memory/shared_messages.ts";
@@ -29,6 +31,7 @@ export interface ChannelStreamOptions extends LineStreamOptions {
   /** Selects the channels to omit. */
   readonly hides?: (channel: Bytes) => boolean;
   readonly move?: StreamMove;
+  readonly home?: TenantHome;
 }
 
 /**
@@ -41,16 +44,14 @@ export function channelStream(
   names: readonly Bytes[],
   options: ChannelStreamOptions,
 ): LineStream {
-  // `@upstash/redis` ignores event types and the end of a stream. It dispatches on the first word
-  // of the data, so the error is sent as data too.
-  const errorEvent = (reason: string) =>
-    `event: error\ndata: error,${nameText(names[0])},${reason}\n\n`;
   return new LineStream(options, (stream) => {
-    const { move } = options;
+    const { move, home } = options;
     const sendCursor = () => stream.sendCursor();
     const cursor = move?.cursor;
     const receive = (message: PushReply) => {
       if (options.hides?.(/* channel */ message.items.at(-2) as Bytes)) return;
+      // The tenant's new home has forwarded this message, and delivers it to the subscriber itself.
+      if (move !== undefined && home?.isLeft && !(message instanceof PlacedPush)) return;
       const formatted = messageLine(message, options.messages);
       if (formatted !== null) stream.sendLine(...formatted);
       else if (!stream.isOver) stream.drop(TOO_LARGE);
@@ -78,15 +79,33 @@ export function channelStream(
     const confirm = () => {
       if (stream.isOver) return;
       // The client of a moved stream has its confirmations already.
-      if (moved !== undefined) void moved.takeOver(cursor!);
-      else names.forEach((name, at) => stream.sendLine(`${kind},${nameText(name)},${at + 1}`));
+      const resumed = moved?.takeOver(cursor!);
+      if (resumed === undefined) {
+        names.forEach((name, at) => stream.sendLine(`${kind},${nameText(name)},${at + 1}`));
+      }
       subscription.confirmed();
+      home?.onLeft(async (departure) => {
+        await resumed;
+        await home.whenMessagesArrived();
+        stream.leave(move?.leaveFor && departure);
+      });
     };
     const announced = subscription.whenAnnounced();
     if (announced === undefined) confirm();
     else announced.then(confirm);
-    return () => subscription.close();
-  }, errorEvent);
+    return () => {
+      subscription.close();
+      home?.close();
+    };
+  }, (reason) => errorEvent(names, reason));
+}
+
+/**
+ * The event before the end of a subscription. `@upstash/redis` ignores event types and the end of
+ * a stream. It dispatches on the first word of the data, so the error is sent as data too.
+ */
+export function errorEvent(names: readonly Bytes[], reason: string): string {
+  return `event: error\ndata: error,${nameText(names[0])},${reason}\n\n`;
 }
 
 function messageLine(message: PushReply, messages: SharedMessages): Line | null {

@@ -1,6 +1,6 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import type { MessageCursor } from "../../base/log_place.ts";
-import type { BodyStream, MovableBody } from "../http/protocol/response.ts";
+import type { BodyStream, Departure, MovableBody } from "../http/protocol/response.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import type { MessageReader, SharedMessages } from "../../server/memory/shared_messages.ts";
 import { EventQueue } from "./event_queue.ts";
@@ -17,7 +17,9 @@ const CHAR_BYTES = 2;
 /** A comment, which clients ignore. It carries a new cursor to the proxy. */
 export const NO_EVENT = ":\n\n";
 
-const NOT_MOVED = "the stream cannot continue on another node: events may have been lost";
+export const HEARTBEAT = ": heartbeat\n\n";
+
+export const NOT_MOVED = "the stream cannot continue on another node: events may have been lost";
 
 /** The event with which a stream ends. After "dropped", its client has missed events. */
 export function lastEvent(type: "end" | "dropped", data: string): string {
@@ -35,6 +37,8 @@ export interface EventSource {
   readonly isOver: boolean;
   /** Whether it ends because the client was too slow. */
   readonly isDropped: boolean;
+  /** Set if the source is over because its events continue on another shard. */
+  readonly departure?: Departure;
   /** Returns the text to send after a period without events. */
   heartbeat(): string;
   /** Returns the last event for a client that did not read for too long. */
@@ -69,6 +73,8 @@ export class EventStream implements BodyStream, MessageReader {
   /** Only if the stream is movable. */
   readonly #checkpoints: Checkpoints | undefined;
   #isCheckpointDue = false;
+  /** Set if the stream continues on another shard, with its last cursor on this one. */
+  #leaving: { readonly departure: Departure; readonly cursor?: MessageCursor } | undefined;
   readonly #source: EventSource;
   readonly #owner: StreamOwner;
   readonly #messages: SharedMessages;
@@ -95,7 +101,11 @@ export class EventStream implements BodyStream, MessageReader {
     if (this.#source.cursor === undefined) return;
     const checkpoints = this.#checkpoints = new Checkpoints();
     const lastChunk = utf8Encode(this.#source.lastEvents(NOT_MOVED));
-    this.movable = { cursor: () => checkpoints.cursor, lastChunk };
+    this.movable = {
+      cursor: () => checkpoints.cursor,
+      lastChunk,
+      departure: () => this.#leaving?.departure,
+    };
     this.wake();
   }
 
@@ -185,7 +195,8 @@ export class EventStream implements BodyStream, MessageReader {
   finish(reason: string): void {
     if (!this.#isClosed) {
       const text = this.#source.next();
-      this.#end(this.#source.isOver ? text : text + this.#source.lastEvents(reason));
+      const hasLastEvent = this.#source.isOver && this.#source.departure === undefined;
+      this.#end(hasLastEvent ? text : text + this.#source.lastEvents(reason));
     }
   }
 
@@ -215,6 +226,7 @@ export class EventStream implements BodyStream, MessageReader {
     if (this.#queue.chars === 0 && !this.#isClosed) this.#pull();
     if (this.#queue.chars > 0) return this.#encodeAndCount(this.#takeSlice());
     if (!this.#isClosed) return "";
+    if (this.#leaving !== undefined) this.#checkpoints!.cursor = this.#leaving.cursor;
     this.cancel();
     return undefined;
   }
@@ -223,8 +235,10 @@ export class EventStream implements BodyStream, MessageReader {
   #pull(): void {
     this.#queue.push(this.#source.next());
     this.#messages.onAllocate(CHAR_BYTES * this.#queue.chars);
-    if (this.#source.isOver) this.#close();
-    else this.#addCheckpoint();
+    const { isOver, departure } = this.#source;
+    if (!isOver) return this.#addCheckpoint();
+    if (departure !== undefined) this.#leaving = { departure, cursor: this.#source.cursor!() };
+    this.#close();
   }
 
   #takeSlice(): string {

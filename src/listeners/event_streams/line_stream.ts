@@ -1,11 +1,13 @@
-import { type EventSource, lastEvent, NO_EVENT } from "./event_stream.ts";
+import { type EventSource, HEARTBEAT, lastEvent, NO_EVENT } from "./event_stream.ts";
 import {
   SEPARATE_PAYLOAD_BYTES_MIN,
   type SharedMessages,
 } from "../../server/memory/shared_messages.ts";
+import type { Departure } from "../http/protocol/response.ts";
 import { EVENT_END, type EventQueue } from "./event_queue.ts";
 
 const TOO_SLOW = "too slow: unread events were dropped";
+const TENANT_MOVED = "the tenant has moved to another shard";
 
 export interface LineStreamOptions {
   readonly messages: SharedMessages;
@@ -20,6 +22,7 @@ export class LineStream implements EventSource {
   isOver = false;
   isDropped = false;
   cursor: EventSource["cursor"];
+  departure: Departure | undefined;
   readonly #options: LineStreamOptions;
   readonly #errorEvent: (reason: string) => string;
   #stopSource: () => void = () => {};
@@ -68,12 +71,26 @@ export class LineStream implements EventSource {
     this.#options.wake();
   }
 
+  /** Ends the stream after the queued events, because its tenant has moved to another shard. */
+  leave(departure?: Departure): void {
+    if (this.isOver) return;
+    const cursor = this.cursor?.();
+    if (cursor === undefined || departure === undefined) {
+      this.#lastText = this.lastEvents(TENANT_MOVED);
+    } else {
+      this.departure = departure;
+      this.cursor = () => cursor;
+    }
+    this.close();
+    this.#options.wake();
+  }
+
   next(): string {
     return this.#lastText;
   }
 
   heartbeat(): string {
-    return ": heartbeat\n\n";
+    return HEARTBEAT;
   }
 
   dropAsTooSlow(): string {

@@ -1,44 +1,33 @@
 import { Hono } from "hono";
 import { utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import type { SharedMessages } from "../../server/memory/shared_messages.ts";
-import type { Monitors } from "../../server/features/monitoring/monitors.ts";
 import { isKeyspaceChannel } from "../../server/features/pubsub/keyspace_events.ts";
-import {
-  databaseNumber,
-  isInternal,
-  type TenantId,
-  tenantOf,
-} from "../../server/features/tenants/ids.ts";
 import { pathArguments, percentDecode } from "../http/arguments.ts";
 import { type Access, hasReadOnlyAccess, senderTenant } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
 import type { HttpRequest } from "../http/protocol/request_body.ts";
-import { type BodyStream, HttpResponse } from "../http/protocol/response.ts";
+import { type Departure, HttpResponse } from "../http/protocol/response.ts";
 import { asksForStale } from "../http/request_options.ts";
 import { ROUTE_ACCESS } from "../http/route_access.ts";
 import { UNAUTHORIZED } from "../http/senders.ts";
-import {
-  type ChangeSource,
-  type ConnectedRequest,
-  HttpProblem,
-  NOT_STARTED,
-  type StreamMove,
-} from "../http/types.ts";
+import { type ConnectedRequest, HttpProblem } from "../http/types.ts";
 import type { HttpParts } from "../http_parts.ts";
-import { ChangeStream, goneProblem, movedCursor, NO_FEED, parseCursor } from "./change_stream.ts";
-import { channelStream } from "./channel_stream.ts";
+import {
+  completePosition,
+  fromMessageCursor,
+  parseCursor,
+  toMessageCursor,
+} from "./change_stream.ts";
 import { lastEvent, type SourceMaker } from "./event_stream.ts";
-import { LineStream, type LineStreamOptions } from "./line_stream.ts";
+import { FeedReader } from "./feed_reader.ts";
+import type { ChangesSubject, Finding, Found, StreamRequest, Subject } from "./local_sources.ts";
+import { findSource, type SourceFinderOptions } from "./source_finder.ts";
 
-export interface EventRoutesOptions extends HttpParts {
-  /** The most output that may wait for a subscriber or monitor. */
-  readonly waitingCharsMax: () => number;
-  readonly messages: SharedMessages;
-}
+export type EventRoutesOptions = HttpParts & SourceFinderOptions;
 
+const NOT_HERE = new HttpProblem(503, "TRYAGAIN The tenant lives on another shard");
 const SUBSCRIPTION = "/subscribe/:channels";
 const MONITOR = "/monitor";
 const NO_KEYSPACE_EVENTS = new ErrorReply(
@@ -64,10 +53,9 @@ export function eventRoutes(options: EventRoutesOptions): Hono<HttpEnv> {
 }
 
 /** Streams the changes of the databases in which the sender may list and read all keys. */
-function streamChanges(c: HttpContext, options: EventRoutesOptions): Response {
+async function streamChanges(c: HttpContext, options: EventRoutesOptions): Promise<Response> {
   const { executor } = options;
-  const { incoming: { headers }, target: { query }, sender } = c.var;
-  const { id: tenant, replacedAt } = senderTenant(sender.access);
+  const { incoming, target: { query }, sender } = c.var;
   const readableBy = (access: Access): "all" | ReadonlySet<number> => {
     if (access === "none" || hasReadOnlyAccess(access)) return new Set();
     return typeof access === "string" ? "all" : executor.users.readableDatabases(access);
@@ -77,48 +65,57 @@ function streamChanges(c: HttpContext, options: EventRoutesOptions): Response {
     executor.audit.denied(sender.client, sender.access, ["scan", "0"], 0);
     throw new Refused(noPermission("changes"));
   }
-  const sees = (db: number) =>
-    tenantOf(db) === tenant && !isInternal(db) &&
-    (readable === "all" || readable.has(databaseNumber(db)));
-  const appliedIndex = executor.state().index;
-  const hasSpace = options.messages.onAllocate;
-  const reader = { appliedIndex, replacedAt, sees, hasSpace, move: moveOf(c) };
-  const makeSource = orRefuse(changesSource(executor.changes, query, headers, reader));
-  return streamResponse(c, options, makeSource, () => {
+  const databases = readable === "all" ? readable : [...readable];
+  const subject = { ...orRefuse(parseFeedRequest(incoming, query)), databases };
+  const request = requestOf(c, subject);
+  const first = await findFirst(options, request);
+  const cursor = subject.cursor ?? (first as Found).cursor!;
+  const findNext = ({ cursor, ...place }: Departure) =>
+    findSource(options, { ...request, subject: { ...subject, cursor } }, place);
+  const isMovable = request.move !== undefined;
+  const make: SourceMaker = (wake, queue) =>
+    new FeedReader({ wake, queue, findNext, isMovable }, first, cursor);
+  return streamResponse(c, options, { ...first, make, cursor }, () => {
     const readableNow = readableBy(sender.accessNow());
     return readableNow === "all" ||
       (readable !== "all" && [...readable].every((db) => readableNow.has(db)));
   });
 }
 
-function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
-  const { executor, senders, waitingCharsMax, messages } = options;
+async function subscribe(c: HttpContext, options: EventRoutesOptions): Promise<Response> {
   const { access, accessNow } = c.get("sender");
   const argv = orRefuse(pathArguments(c.get("target").path));
   const isAllowed = () =>
-    senders.refusal(accessNow(), argv, ROUTE_ACCESS[c.req.path]) === undefined;
-  const tenant = senderTenant(access).id;
-  const pubsub = executor.pubsub(tenant);
-  const monitors = executor.monitors;
-  if (pubsub === undefined || monitors === undefined) throw new Refused(NOT_STARTED);
+    options.senders.refusal(accessNow(), argv, ROUTE_ACCESS[c.req.path]) === undefined;
   const name = argv[0].toLowerCase();
-  if (name === "monitor") {
-    const makeSource: SourceMaker = (wake, queue) =>
-      monitorStream(monitors, tenant, { wake, queue, waitingCharsMax, messages });
-    return streamResponse(c, options, makeSource, isAllowed);
-  }
-  const space = name === "subscribe" ? "channel" : "pattern";
-  // Keyspace events name keys. A pattern may match them among other channels, so they are filtered.
-  const hides = hasReadOnlyAccess(access) ? isKeyspaceChannel : undefined;
-  if (hides !== undefined && argv.slice(1).some(hides)) throw new Refused(NO_KEYSPACE_EVENTS);
-  const settings = { waitingCharsMax, messages, hides, move: moveOf(c) };
-  const makeSource: SourceMaker = (wake, queue) =>
-    channelStream(pubsub, space, argv.slice(1), { ...settings, wake, queue });
-  return streamResponse(c, options, makeSource, isAllowed);
+  const names = argv.slice(1);
+  const hidesKeyspace = hasReadOnlyAccess(access);
+  if (hidesKeyspace && names.some(isKeyspaceChannel)) throw new Refused(NO_KEYSPACE_EVENTS);
+  const subject: Subject = name === "monitor"
+    ? { kind: "monitor" }
+    : { kind: name === "subscribe" ? "channel" : "pattern", names, hidesKeyspace };
+  // A subscriber that a proxy has moved always finds its source here.
+  const found = await findFirst(options, requestOf(c, subject)) as Found;
+  return streamResponse(c, options, found, isAllowed);
 }
 
-function moveOf(c: HttpContext): StreamMove | undefined {
-  return (c.get("incoming") as ConnectedRequest).move;
+function requestOf(c: HttpContext, subject: Subject): StreamRequest {
+  const { headers, move } = c.get("incoming") as ConnectedRequest;
+  const { access, client, token } = c.get("sender");
+  const tenant = senderTenant(access);
+  const user = tenant.traits.hasUsers && token !== "flag" ? client.user : undefined;
+  return { subject, tenant, user, hasChosenStale: asksForStale(headers), move };
+}
+
+/**
+ * Finds the first source of a stream, or has the proxy take a new request to its shard. The result
+ * is a shard only for a stream that has begun on another node, and so must leave with its cursor.
+ */
+async function findFirst(options: EventRoutesOptions, request: StreamRequest): Promise<Finding> {
+  const found = orRefuse(await findSource(options, request));
+  if ("make" in found || request.move!.cursor !== undefined) return found;
+  await request.move!.leaveFor!(found.shard);
+  throw new Refused(NOT_HERE);
 }
 
 /**
@@ -139,73 +136,47 @@ export function keepEventSourceRetrying(
   return new HttpResponse(200, streamHeaders, lastEvent("end", reason));
 }
 
+/** Opens a stream, unless its sender has lost the permission. */
 function streamResponse(
   c: HttpContext,
-  options: EventRoutesOptions,
-  makeSource: SourceMaker,
+  { streams, messages, responses, executor }: EventRoutesOptions,
+  { make, cursor, discard }: Found,
   isAllowed: () => boolean,
 ): Response {
-  const body = c.req.method === "HEAD" ? undefined : openStream(c, options, makeSource, isAllowed);
-  const response = options.responses.stream(body, EVENT_STREAM_TYPE);
+  const tenant = senderTenant(c.get("sender").access);
+  const hasChosenStale = asksForStale(c.get("incoming").headers);
+  const open = () =>
+    isAllowed()
+      ? streams.open(make, messages, { tenant, isAllowed, hasChosenStale })
+      : UNAUTHORIZED;
+  const body = c.req.method === "HEAD" ? undefined : open();
+  if (body === undefined || body instanceof HttpProblem) discard?.();
+  // The position of this node's log may mean nothing to a reader of the change feed.
+  const position = cursor !== undefined && executor.state().hadShards
+    ? { index: 0, position: 0, ofTenant: completePosition(fromMessageCursor(cursor)) }
+    : undefined;
+  const response = responses.stream(body && orRefuse(body), EVENT_STREAM_TYPE, position);
   // Without X-Accel-Buffering, nginx would hold events back until its buffer is full.
   return send(c, response.with({ "X-Accel-Buffering": "no" }));
 }
 
-/** Opens a stream, unless its sender has lost the permission. */
-function openStream(
-  c: HttpContext,
-  { streams, messages }: EventRoutesOptions,
-  makeSource: SourceMaker,
-  isAllowed: () => boolean,
-): BodyStream {
-  if (!isAllowed()) throw new Refused(UNAUTHORIZED);
-  const tenant = senderTenant(c.get("sender").access);
-  const hasChosenStale = asksForStale(c.get("incoming").headers);
-  return orRefuse(streams.open(makeSource, messages, { tenant, isAllowed, hasChosenStale }));
-}
-
-interface ChangesReader {
-  readonly appliedIndex: number;
-  /** Changes up to this index belong to data of the tenant that has since been replaced. */
-  readonly replacedAt: number;
-  readonly sees: (db: number) => boolean;
-  readonly hasSpace: (bytes: number) => boolean;
-  readonly move: StreamMove | undefined;
-}
-
 /**
- * Returns a function that creates the stream for `GET /changes?since=INDEX&prefix=…`.
- * `Last-Event-ID`, which browsers send when they reconnect, takes precedence over `since`. Without
- * either, the stream starts with new changes.
+ * Parses `GET /changes?since=INDEX&prefix=…`. `Last-Event-ID`, which browsers send when they
+ * reconnect, takes precedence over `since`. Without either, the stream starts with new changes.
  */
-function changesSource(
-  changes: ChangeSource | undefined,
+function parseFeedRequest(
+  { headers, move }: ConnectedRequest,
   query: string,
-  headers: HttpRequest["headers"],
-  { appliedIndex, replacedAt, sees, hasSpace, move }: ChangesReader,
-): SourceMaker | HttpProblem {
-  if (changes === undefined) return NOT_STARTED;
-  if (changes.isSharded) return NO_FEED;
+): Omit<ChangesSubject, "databases"> | HttpProblem {
   const given = parseParameters(query);
   if (given instanceof HttpProblem) return given;
+  const subject = { kind: "changes", prefix: given.get("prefix") ?? "" } as const;
   const from = headers.get("last-event-id") ?? given.get("since");
-  const newest = changes.timelines.positionOf(Math.min(appliedIndex, changes.durableIndex()));
-  const asked = from === undefined || from === ""
-    ? { index: newest, seen: Infinity }
-    : parseCursor(from);
-  const cursor = move?.cursor === undefined ? asked : movedCursor(move.cursor);
-  if (cursor === undefined) {
-    return new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id");
-  }
-  const gone = goneProblem(changes, cursor, replacedAt);
-  if (gone !== undefined) return gone;
-  const prefix = given.get("prefix") ?? "";
-  return (wake) =>
-    new ChangeStream(changes, cursor, { prefix, sees }, {
-      onClose: changes.follow(wake),
-      hasSpace,
-      isMovable: move !== undefined,
-    });
+  if (move?.cursor !== undefined || !from) return { ...subject, cursor: move?.cursor };
+  const cursor = parseCursor(from);
+  return cursor === undefined
+    ? new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id")
+    : { ...subject, cursor: toMessageCursor(cursor) };
 }
 
 function parseParameters(query: string): Map<string, string> | HttpProblem {
@@ -224,16 +195,4 @@ function parseParameters(query: string): Map<string, string> | HttpProblem {
     given.set(name, bytes);
   }
   return given;
-}
-
-/** Streams a tenant's commands on this node, in MONITOR's format. The first line is `"OK"`. */
-function monitorStream(
-  monitors: Monitors,
-  tenant: TenantId,
-  options: LineStreamOptions,
-): LineStream {
-  return new LineStream(options, (stream) => {
-    stream.sendLine('"OK"');
-    return monitors.watch(tenant, (line) => stream.sendLine(line));
-  });
 }

@@ -25,6 +25,8 @@ export interface HttpClient {
   /** An ACL user, or for a token from the command line its flag, such as "(readonly-token)". */
   readonly user: Bytes;
   readonly hasReadOnlyToken: boolean;
+  /** Whether a page of the console sent the request for itself, and not for the prompt. */
+  readonly isConsolePage?: boolean;
 }
 
 /** The result of checking a request's credentials. */

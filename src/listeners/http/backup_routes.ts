@@ -8,7 +8,7 @@ import { queryArguments } from "./arguments.ts";
 import { type HttpEnv, orRefuse, Refused, send, sendJson } from "./context.ts";
 import { backupBody } from "./reply_body.ts";
 import { BINARY_TYPE } from "./response.ts";
-import { HttpProblem, NO_BACKUPS, NOT_STARTED, notWithShards } from "./types.ts";
+import { HttpProblem, NO_BACKUPS, NOT_STARTED } from "./types.ts";
 import { BACKUP_COMMAND } from "./route_access.ts";
 
 /**
@@ -69,5 +69,8 @@ function staleCopyProblem({ text }: ErrorReply): HttpProblem {
   );
 }
 
-const NOT_WITH_SHARDS = notWithShards("This file", "use balsa backup or balsa export");
+const NOT_WITH_SHARDS = new HttpProblem(
+  409,
+  "ERR This file would cover only one of several shards: use balsa backup or balsa export",
+);
 const UNKNOWN_FORMAT = new HttpProblem(400, "ERR the format of a backup is backup or rdb");

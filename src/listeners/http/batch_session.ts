@@ -75,6 +75,7 @@ export class BatchSession extends Session {
     this.db = options.db ?? 0;
     this.enter(options.tenant ?? DEFAULT_CLIENT_TENANT);
     this.hasReadOnlyToken = options.client?.hasReadOnlyToken === true;
+    this.skipsCommandLogs = options.skipsCommandLogs ?? options.client?.isConsolePage ?? false;
     let { user } = options;
     this.sender = options.client?.user;
     this.#runAs(user);
@@ -85,7 +86,7 @@ export class BatchSession extends Session {
     this.connection = options.connection;
     // After a move to another node, a repeated read must not see a later write of the same batch.
     // So the log keeps the replies of reads if a batch has a write among several commands.
-    this.#executeProxied = options.connection?.adopt?.(
+    this.#executeProxied = options.skipsProxySession ? undefined : options.connection?.adopt?.(
       this,
       commands.length > 1 && commands.some((argv) => server.commandOf(argv)?.path === "write"),
     );

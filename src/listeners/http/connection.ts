@@ -7,7 +7,12 @@ import {
   INPUT_HIGH_WATER_BYTES,
   QUEUED_INPUT_BYTES,
 } from "../../constants.ts";
-import type { ClientConnection, PopReceiver, Session } from "../../server/clients/session.ts";
+import type {
+  ClientConnection,
+  PopReceiver,
+  ProxiedRequest,
+  Session,
+} from "../../server/clients/session.ts";
 import { UnconfirmedPops } from "../../server/features/pops/unconfirmed_pops.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
@@ -61,6 +66,7 @@ export class HttpConnection implements ClientConnection {
   hasMovableStream = false;
   readonly attempt: ClientConnection["attempt"];
   readonly adopt: ClientConnection["adopt"];
+  readonly beginBatch: ClientConnection["beginBatch"];
   onEnd: ClientConnection["onEnd"];
   readonly #proxied: ProxiedRequests | undefined;
   readonly #socket: StreamSocket;
@@ -110,6 +116,7 @@ export class HttpConnection implements ClientConnection {
     this.#proxied = new ProxiedRequests(socket);
     this.attempt = socket.attempt;
     this.adopt = this.#proxied.adopt;
+    this.beginBatch = this.#proxied.beginBatch;
     // A stopping node has the proxy move the client, unless the response announced a close.
     socket.onEnding = () => socket.movesAtEnd = shared.isStopping() && !this.#isLastResponse;
     socket.onFinish = () => this.#isProxyStopping = true;
@@ -326,6 +333,7 @@ class ProxiedRequests {
   #requestOffset: number;
   /** How many commands of the current request have begun. */
   #begunCommands = 0;
+  #hasBegunBatch = false;
 
   constructor(tunnel: Tunnel) {
     this.#tunnel = tunnel;
@@ -339,12 +347,17 @@ class ProxiedRequests {
 
   /** Undefined if the proxy cannot move event streams. */
   get streamMove(): StreamMove | undefined {
-    const { keepsCursors, delivered = LOG_START } = this.#tunnel.hello;
-    return keepsCursors ? { cursor: this.continuesStream ? delivered : undefined } : undefined;
+    const { hello: { keepsCursors, delivered = LOG_START }, attempt } = this.#tunnel;
+    if (!keepsCursors) return undefined;
+    return {
+      cursor: this.continuesStream ? delivered : undefined,
+      isRedirected: attempt.isRedirected,
+      leaveFor: attempt.front && this.#leaveFor,
+    };
   }
 
   /** An event stream begins that the proxy may move. It is the connection's last response. */
-  onMovableStart(body: MovableBody): Pick<ResponseForm, "isContinued" | "onChunk"> {
+  onMovableStart(body: MovableBody): Pick<ResponseForm, "isContinued" | "onChunk" | "onStreamEnd"> {
     const tunnel = this.#tunnel;
     let change: StateChange | undefined = { streamEnd: lastChunks(body.lastChunk) };
     const onChunk = (queuedBytes: number, isLast: boolean): void => {
@@ -362,7 +375,13 @@ class ProxiedRequests {
       change = undefined;
       tunnel.flush();
     };
-    return { isContinued: this.continuesStream, onChunk };
+    const onStreamEnd = (): void => {
+      tunnel.destination = body.departure();
+      if (tunnel.destination === undefined) return;
+      onChunk(/* queuedBytes */ 0, /* isLast */ false);
+      tunnel.end();
+    };
+    return { isContinued: this.continuesStream, onChunk, onStreamEnd };
   }
 
   /**
@@ -380,6 +399,15 @@ class ProxiedRequests {
       return isTaken;
     };
   };
+
+  readonly beginBatch = (): ProxiedRequest => {
+    const isFirstBatch = !this.#hasBegunBatch;
+    this.#hasBegunBatch = true;
+    const isRepeated = this.#tunnel.hello.sent > this.#requestOffset;
+    return { isFirstBatch, isRepeated, leaveFor: this.#leaveFor };
+  };
+
+  readonly #leaveFor = (shard: string): Promise<boolean> => this.#tunnel.attempt.leaveFor(shard);
 
   /** Sets a mark after a `100 Continue`. A move may repeat that response, which clients accept. */
   onContinueSent(): void {
@@ -402,6 +430,7 @@ class ProxiedRequests {
     const end = Math.max(tunnel.received - unreadBytes, tunnel.progress.answered);
     this.#requestOffset = tunnel.attempt.confirmable = end;
     this.#begunCommands = 0;
+    this.#hasBegunBatch = false;
     this.#mark(this.#requestOffset, isLast ? FLAG.pinned : 0);
   }
 

@@ -66,7 +66,7 @@ export function authenticate(
       // request, and could not recover from a refusal.
       const index = Number(c.req.header("balsa-min-index") ?? 0);
       if (executor.timelines.indexOf(index) === undefined) throw new Refused(lostProblem(index));
-      sender = orRefuse(senders.renew(sender));
+      sender = orRefuse(senders.afterPosition(sender, c.get("incoming")));
     }
     c.set("sender", sender);
     await next();

@@ -18,6 +18,8 @@ export interface ResponseForm {
   readonly isContinued?: boolean;
   /** Called after each chunk of a stream, with the size of the output that the socket has yet to get. */
   readonly onChunk?: (queuedBytes: number, isLast: boolean) => void;
+  /** Called when the socket has all chunks of a stream, before the end of the body is written. */
+  readonly onStreamEnd?: () => void;
 }
 
 /** Encodes a chunk, followed by the end of a chunked body. */
@@ -38,6 +40,7 @@ export class HttpOutput {
   /** Called when the current response has been sent. */
   #onSent: (() => void) | undefined;
   #onChunkWritten: ResponseForm["onChunk"];
+  #onStreamEnd: ResponseForm["onStreamEnd"];
 
   constructor(socket: StreamSocket, scheduler: OutputScheduler) {
     this.#socket = socket;
@@ -67,6 +70,7 @@ export class HttpOutput {
     const { body } = response;
     this.#onSent = onSent;
     this.#onChunkWritten = form.onChunk;
+    this.#onStreamEnd = form.onStreamEnd;
     let framing = `Date: ${date}\r\n`;
     if (typeof body === "string") framing += `Content-Length: ${body.length}\r\n`;
     else if (body?.bytes !== undefined) framing += `Content-Length: ${body.bytes}\r\n`;
@@ -134,7 +138,10 @@ export class HttpOutput {
 
   /** Writes a chunk of a stream; undefined: the end of the stream. */
   #writeChunk(chunk: Bytes | undefined): void {
-    if (chunk === undefined) this.#stream = undefined;
+    if (chunk === undefined) {
+      this.#stream = undefined;
+      this.#onStreamEnd?.();
+    }
     if (!this.#isChunked) this.#write([chunk ?? ""]);
     else if (chunk === undefined) this.#write(["0\r\n\r\n"]);
     else if (chunk !== "") this.#write([`${chunk.length.toString(16)}\r\n`, chunk, "\r\n"]);

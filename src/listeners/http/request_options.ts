@@ -84,15 +84,26 @@ function parseRequestOptions(
 }
 
 /**
- * The options in a sharded cluster. A log position says nothing about other shards, so a request
- * with one reads linearizably instead of waiting for it.
+ * How the positions of a tenant relate to this node's log: they are those of the log, they differ
+ * by an offset because the tenant has moved here, or they are on other shards.
  */
-export function withoutPosition(
+export type TenantPositions = "same" | "shifted" | "elsewhere";
+
+/**
+ * The options in a cluster with shards. A request with a position that this node cannot wait for
+ * reads linearizably instead. A sync token has the position of a log, and not that of its tenant.
+ */
+export function withoutForeignPosition(
   options: RequestOptions,
   headers: HttpRequest["headers"],
+  positions: TenantPositions,
 ): RequestOptions {
-  const hasPosition = options.minIndex > 0 || Boolean(headers.get("upstash-sync-token"));
-  return hasPosition ? { ...options, consistency: "linearizable", minIndex: 0 } : options;
+  const hasIndex = Number(headers.get("balsa-min-index")) > 0;
+  const hasToken = Boolean(headers.get("upstash-sync-token"));
+  const mayWait = hasIndex
+    ? positions === "same" && !hasToken
+    : !hasToken || (positions !== "elsewhere" && options.minIndex > 0);
+  return mayWait ? options : { ...options, consistency: "linearizable", minIndex: 0 };
 }
 
 /** Parses the headers Upstash-Encoding and Upstash-Response-Format. */

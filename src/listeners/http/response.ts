@@ -25,7 +25,9 @@ function replyLines(
 ): Bytes {
   return `Content-Type: ${contentType}\r\nCache-Control: no-store\r\n` +
     `Upstash-Sync-Token: ${syncToken(clusterId, position)}\r\n` +
-    `Balsa-Index: ${position.index}\r\nBalsa-Node: ${node}\r\nBalsa-Role: ${role}\r\n`;
+    `Balsa-Index: ${
+      position.ofTenant ?? position.index
+    }\r\nBalsa-Node: ${node}\r\nBalsa-Role: ${role}\r\n`;
 }
 
 /** Creates the responses that hold replies of commands, refusals or streams. */
@@ -55,6 +57,10 @@ export class HttpResponses {
     const { node, role, clusterId } = state;
     const index = this.#executor.timelines.positionOf(position?.index ?? state.index);
     const commandNumber = position?.position ?? 0;
+    const ofTenant = position?.ofTenant ?? index;
+    if (ofTenant !== index) {
+      return replyLines(state, { index, position: commandNumber, ofTenant }, contentType);
+    }
     const cached = this.#cachedLines;
     const isCached = index === cached.index && commandNumber === cached.position &&
       contentType === JSON_TYPE && node === cached.node && role === cached.role &&

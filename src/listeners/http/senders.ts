@@ -20,7 +20,7 @@ import {
   parseDatabase,
   ParsedHeaders,
   type RequestOptions,
-  withoutPosition,
+  withoutForeignPosition,
 } from "./request_options.ts";
 import {
   type ConnectedRequest,
@@ -54,7 +54,14 @@ export interface CheckScope {
 export interface SendersOptions {
   readonly executor: Pick<
     HttpExecutor,
-    "execute" | "audit" | "state" | "defaultConsistency" | "users" | "tenants" | "databaseCount"
+    | "execute"
+    | "audit"
+    | "state"
+    | "defaultConsistency"
+    | "users"
+    | "tenants"
+    | "databaseCount"
+    | "homes"
   >;
   readonly authorizer: Authorizer;
   readonly cors: CorsPolicy;
@@ -82,7 +89,7 @@ export class Senders {
   /** Checks the credentials, the origin and the headers of a request. */
   identify(request: ConnectedRequest, query: Bytes): Sender | HttpRefusal {
     const { headers, connection } = request;
-    const { clusterId, isSharded } = this.#executor.state();
+    const { clusterId, hadShards } = this.#executor.state();
     const parsed = this.#parseHeaders(request, clusterId);
     const origin = this.#originOf(request);
     const currentLogin = () =>
@@ -103,14 +110,15 @@ export class Senders {
     }
     let { requestOptions } = parsed;
     if (requestOptions instanceof HttpProblem) return requestOptions;
-    if (isSharded) requestOptions = withoutPosition(requestOptions, headers);
+    if (hadShards) requestOptions = this.#forShards(requestOptions, headers, access);
     const dbNumber = parsed.database === null
       ? defaultDatabase(access)
       : parseDatabase(parsed.database, this.databaseCount(access));
     if (typeof dbNumber !== "number") return dbNumber;
     const db = databaseId(tenant.id, dbNumber);
     if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
-    const client = { origin, user, hasReadOnlyToken: hasReadOnlyAccess(access) };
+    const isConsolePage = headers.get("balsa-console") === "page";
+    const client = { origin, user, hasReadOnlyToken: hasReadOnlyAccess(access), isConsolePage };
     return this.#selectRefusal(access, db) ??
       { requestOptions, client, token, access, accessNow, connection };
   }
@@ -136,6 +144,25 @@ export class Senders {
     }
     const reason = sender === UNAUTHORIZED ? users.whyProtected(origin) : undefined;
     return reason === undefined ? sender : new HttpProblem(401, reason.text);
+  }
+
+  /** Returns the sender of a request that has waited for a position. Its tenant may have moved. */
+  afterPosition(sender: Sender, { headers }: HttpRequest): Sender | HttpRefusal {
+    if (!this.#executor.state().hadShards) return this.renew(sender);
+    const requestOptions = this.#forShards(sender.requestOptions, headers, sender.access);
+    return this.renew({ ...sender, requestOptions });
+  }
+
+  #forShards(
+    options: RequestOptions,
+    headers: HttpRequest["headers"],
+    access: Access,
+  ): RequestOptions {
+    const table = this.#executor.homes?.shards.table;
+    const { id } = senderTenant(access);
+    if (!table?.isHomeOf(id)) return withoutForeignPosition(options, headers, "elsewhere");
+    const hasMoved = table.staysOf(id).at(-1)!.index > 0;
+    return withoutForeignPosition(options, headers, hasMoved ? "shifted" : "same");
   }
 
   #originOf({ origin = UNKNOWN_ORIGIN, headers }: ConnectedRequest): HttpOrigin {

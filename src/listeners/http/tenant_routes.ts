@@ -1,8 +1,10 @@
 import { Hono } from "hono";
 import * as v from "valibot";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { remoteEndpoint } from "../../commands/discovery/endpoints.ts";
 import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import { ErrorReply, type MapReply, type Reply } from "../../resp/reply.ts";
+import { hostPort, isLoopback } from "../../runtime/addresses.ts";
 import type { HttpParts } from "../http_parts.ts";
 import { pathArguments } from "./arguments.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused } from "./context.ts";
@@ -109,11 +111,16 @@ function withStatus(error: ErrorReply): HttpProblem | ErrorReply {
   return /^ERR Tenant \S+ already exists/.test(text) ? new HttpProblem(409, text) : error;
 }
 
-/** This node's RESP port, at the host that the request was sent to. TLS is preferred. */
+/**
+ * This node's RESP port, at the host that the request was sent to. TLS is preferred. A loopback
+ * host is replaced, because it is that of a reverse proxy's request or of a local administrator.
+ */
 function redisUrl(password: Bytes, host: Bytes | null, status: ClusterStatus | undefined): string {
   const ownMember = status?.members.find(({ id }) => id === status.nodeId);
-  const name = (host || ownMember?.address || "127.0.0.1").replace(/:\d*$/, "");
-  return ownMember?.clientTlsPort
-    ? `rediss://:${password}@${name}:${ownMember.clientTlsPort}`
-    : `redis://:${password}@${name}:${ownMember?.clientPort ?? 6379}`;
+  const isSecure = Boolean(ownMember?.clientTlsPort);
+  const name = (host || "127.0.0.1").replace(/:\d*$/, "").replace(/^\[(.*)\]$/, "$1");
+  const remote = status && isLoopback(name) ? remoteEndpoint(status, isSecure) : undefined;
+  const port = ownMember?.clientTlsPort || (ownMember?.clientPort ?? 6379);
+  const address = remote === undefined ? hostPort(name, port) : hostPort(remote.host, remote.port);
+  return `${isSecure ? "rediss" : "redis"}://default:${password}@${address}`;
 }

@@ -3,6 +3,8 @@
 /** A tenant's usage and limits, named as in TENANT LIST. Sizes are in bytes. */
 export interface TenantReport {
   readonly name: string;
+  /** With several shards: the short ID of the tenant's shard, or "spread". */
+  readonly shard?: string;
   readonly keys: number;
   readonly "used-memory": number;
   /** With several shards: the largest usage on one shard. `maxmemory` applies to each shard. */

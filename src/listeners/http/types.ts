@@ -13,9 +13,12 @@ import type { Readiness } from "../../server/cluster/readiness.ts";
 import type { ChangeFeed, Positions } from "../../server/features/monitoring/change_feed.ts";
 import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/features/tenants/ids.ts";
+import type { Shards } from "../../server/features/shards/shards.ts";
+import type { TenantLogin } from "../../server/features/tenants/named_tenant.ts";
+import type { Server } from "../../server/server.ts";
 import type { TenantReport } from "./tenant_types.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
-import type { ClientConnection } from "../../server/clients/session.ts";
+import type { ClientConnection, ProxiedRequest } from "../../server/clients/session.ts";
 import type { HttpOrigin } from "./origins.ts";
 import type { MessageCursor } from "../../base/log_place.ts";
 import type { LogFields } from "../../base/log.ts";
@@ -31,6 +34,10 @@ export interface ConnectedRequest extends HttpRequest {
 export interface StreamMove {
   /** Only if the request continues a stream of another node: up to where the client has events. */
   readonly cursor?: MessageCursor;
+  /** Whether another shard has sent the client here. */
+  readonly isRedirected?: boolean;
+  /** Absent if the proxy cannot take its client to another shard. */
+  readonly leaveFor?: ProxiedRequest["leaveFor"];
 }
 
 /** How the commands of a request are run. */
@@ -55,8 +62,12 @@ export interface ExecuteOptions {
   readonly watched?: readonly WatchedKey[];
   /** Whether the commands may include VERSION_NAME. */
   readonly readsVersions?: boolean;
+  /** See `Session`. Default: whether `client` is a page of the console. */
+  readonly skipsCommandLogs?: boolean;
   /** Whether the caller sends commands with a `Moved` reply to their shard. */
   readonly takesRedirects?: boolean;
+  /** Whether the commands run outside the session of their proxy, which cannot cover two shards. */
+  readonly skipsProxySession?: boolean;
   /** Absent for the node's own commands. */
   readonly connection?: ClientConnection;
 }
@@ -66,6 +77,8 @@ export interface Position {
   readonly index: number;
   /** The number of the command within the entry, so that each write has its own position. */
   readonly position: number;
+  /** `Balsa-Index` for a whole tenant of a cluster with shards, which need not be in this log. */
+  readonly ofTenant?: number;
 }
 
 /** The result of a request's commands. */
@@ -86,6 +99,8 @@ export interface NodeState {
   readonly clusterId: string;
   /** Whether the cluster has several shards. The fields above then describe this node's shard. */
   readonly isSharded?: boolean;
+  /** Whether it has, or once had, several shards. */
+  readonly hadShards?: boolean;
 }
 
 /** What the HTTP listener needs from the server. Its promises never reject. */
@@ -130,6 +145,16 @@ export interface HttpExecutor {
   readonly copies: CopiesView | undefined;
   /** The change feed; undefined while this node is in no cluster. */
   readonly changes: ChangeSource | undefined;
+  /** Where tenants live; undefined while this node is in no cluster. */
+  readonly homes?: HttpHomes;
+}
+
+/** What event streams and positions need to know of shards. */
+export interface HttpHomes {
+  readonly shards: Pick<Shards, "table" | "calls" | "listeners" | "usersDigest">;
+  readonly server: Pick<Server, "departureOf" | "whenMessagesArrived">;
+  /** The tenant of a client that another node has authenticated. */
+  readonly withLogin: (login: TenantLogin) => ClientTenant;
 }
 
 /** ACL LOG and the audit log, for what happens outside of commands. */
@@ -151,7 +176,14 @@ export interface HttpTenants {
 /** The changes of the latest log entries. */
 export type ChangeSource = Pick<
   ChangeFeed,
-  "durableIndex" | "isSharded" | "trimmedIndex" | "timelines" | "read" | "follow"
+  | "durableIndex"
+  | "trimmedIndex"
+  | "timelines"
+  | "locate"
+  | "positionOf"
+  | "read"
+  | "isReadable"
+  | "follow"
 >;
 
 export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 429 | 500 | 503;
@@ -190,8 +222,3 @@ export const NOT_FOR_TENANTS: HttpProblem = new HttpProblem(
 );
 /** The commands of the request may have run before the error. */
 export const INTERNAL_ERROR = new HttpProblem(500, "UNKNOWN internal error");
-
-/** Refuses a route that would show only this node's shard. */
-export function notWithShards(what: string, remedy: string): HttpProblem {
-  return new HttpProblem(409, `ERR ${what} would cover only one of several shards: ${remedy}`);
-}

@@ -3,9 +3,10 @@ import * as v from "valibot";
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
 import { PUBLISHED_NUMBERS_MAX } from "../../base/log_place.ts";
+import type { ProxyFront } from "../../commands/client_view.ts";
 import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
 import { parseConsistency } from "../../commands/levels.ts";
-import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
+import { MOVED_CLIENTS_FACTOR, SHARDS_MAX } from "../../constants.ts";
 import { isLoopback } from "../../runtime/addresses.ts";
 import type { AttemptView } from "../../server/clients/session.ts";
 import { PROXY_SESSION_ID_BYTES } from "../../server/entries/ticket.ts";
@@ -19,7 +20,15 @@ import { FrameInput } from "./frames.ts";
 import { FrameOutput, StreamOutput } from "./output.ts";
 import type { Proxies } from "./proxies.ts";
 import { Tunnel, type TunnelOptions } from "./tunnel.ts";
-import { BULK, type Hello, type Report, TO_NODE, TO_PROXY, WINDOW_BYTES } from "./wire.ts";
+import {
+  BULK,
+  type Hello,
+  type Report,
+  type ShardPorts,
+  TO_NODE,
+  TO_PROXY,
+  WINDOW_BYTES,
+} from "./wire.ts";
 
 /**
  * A proxy always reads, so a connection with this many bytes of unread control frames is closed.
@@ -30,6 +39,9 @@ const DELAYED_BYTES_MAX = 16 * 1024 * 1024;
 /** The minimum interval between keepalives on bulk connections. */
 const KEEPALIVE_MS = 1500;
 const NAME_BYTES_MAX = 64;
+/** After handling frames for this long, a connection yields to the node's other sockets. */
+const SLICE_MS = 40;
+const FRAMES_PER_CLOCK_READ = 32;
 
 export interface ProxyConnectionOptions {
   readonly proxies: Proxies;
@@ -48,7 +60,10 @@ export interface ProxyConnectionOptions {
 /**
  * A node's end of a proxy's connection. It passes each frame to the tunnel of its stream, which
  * acts as the socket of one client, and reports the node's status ("standing") to the proxy.
- * Reading never pauses, because one slow client would then block the others.
+ * Reading never pauses for a client, because one slow client would then block the others.
+ *
+ * One read may bring thousands of new clients, which takes seconds on a small machine. Such input
+ * is handled in slices, so that the node keeps hearing from its peers.
  */
 export class ProxyConnection {
   readonly tunnels: Map<number, Tunnel> = new Map();
@@ -58,9 +73,14 @@ export class ProxyConnection {
   readonly #sendsImmediately: boolean;
   readonly #options: ProxyConnectionOptions;
   readonly #input: FrameInput;
+  /** The chunks that have arrived since the connection yielded. Undefined unless it has. */
+  #backlog: Buffer[] | undefined;
+  /** Undefined until the slice reads the clock, which a read of a few frames never does. */
+  #sliceEndMs: number | undefined;
   readonly #output: FrameOutput;
   readonly #addresses: TunnelOptions["addresses"];
   #members: Report["members"];
+  #shardPorts: ShardPorts = { plain: {}, tls: {} };
   /** The JSON of the last status report, so that an unchanged report is not sent again. */
   #lastReportJson = "";
   /** This connection's bulk connections (bulk.ts). */
@@ -98,16 +118,49 @@ export class ProxyConnection {
 
   /** Handles received bytes, after MAGIC. */
   receive(chunk: Buffer): void {
-    const frames = this.#input;
+    this.#sliceEndMs = undefined;
+    this.#take(chunk);
+  }
+
+  #take(chunk: Buffer): void {
     if (this.#phase === "closed") return;
-    frames.push(chunk);
-    while (this.#output.excessBytes <= EXCESS_BYTES_MAX && frames.next()) {
+    if (this.#backlog !== undefined) return void this.#backlog.push(chunk);
+    this.#input.push(chunk);
+    this.#handleFrames();
+    if (this.#input.heldBytes > 0) this.#options.server.budget.receives(chunk.length);
+  }
+
+  /** Handles the complete frames of the input, or yields when the slice is over. */
+  #handleFrames(): void {
+    const frames = this.#input;
+    for (let count = 1; this.#output.excessBytes <= EXCESS_BYTES_MAX && frames.next(); count++) {
       if (this.#asBulk !== undefined) this.#asBulk.shared.#bulk!.receive(this.#asBulk.own, frames);
       else if (!this.#bulk?.intercepts(frames)) this.#handle(frames);
+      if (count % FRAMES_PER_CLOCK_READ !== 0) continue;
+      const nowMs = this.#options.server.monotonicMs();
+      if (nowMs < (this.#sliceEndMs ??= nowMs + SLICE_MS)) continue;
+      this.#yield();
+      break;
     }
     (this.#asBulk?.shared ?? this).#enforceDelayedLimit();
     if (frames.isTooLong || this.#output.excessBytes > EXCESS_BYTES_MAX) this.destroy();
-    else if (frames.heldBytes > 0) this.#options.server.budget.receives(chunk.length);
+  }
+
+  #yield(): void {
+    this.#backlog = [];
+    this.#socket.pause();
+    // The proxy's probes wait behind the unhandled frames.
+    this.sendBusy(/* reader */ undefined, /* stalledMs */ 0);
+    this.#options.clock.after(0, () => this.#continue());
+  }
+
+  #continue(): void {
+    const chunks = this.#backlog!;
+    this.#backlog = this.#sliceEndMs = undefined;
+    if (this.#phase === "closed") return;
+    this.#handleFrames();
+    for (const chunk of chunks) this.#take(chunk);
+    if (this.#backlog === undefined) this.#socket.resume();
   }
 
   /** Sends the node's status if it has changed, or in answer to a probe. */
@@ -118,6 +171,7 @@ export class ProxyConnection {
       acceptsBulk: true,
       takesCursors: true,
       members: this.#members,
+      roster: this.#options.proxies.node.roster(this.#options.viewpoint),
     };
     const json = JSON.stringify(report);
     const payload = json === this.#lastReportJson ? undefined : Buffer.from(json);
@@ -160,9 +214,27 @@ export class ProxyConnection {
     if (type === TO_NODE.hello) this.#open(frame.stream, parseHello(frame.payload));
     else if (type === TO_NODE.probe) this.#onProbe(frame);
     else if (type === TO_NODE.window) this.#resizeWindow(frame.number(0));
+    else if (type === TO_NODE.shardPorts) this.#setShardPorts(frame.payload);
     else if (type === BULK.offer) this.#onBulkOffer(frame);
     else if (type === BULK.join) this.#onBulkJoin(frame);
     else this.#passToTunnel(frame);
+  }
+
+  #setShardPorts(payload: Buffer): void {
+    const ports = parseJson(ShardPortsSchema, payload);
+    if (ports === undefined) this.destroy();
+    else this.#shardPorts = ports;
+  }
+
+  /** The client's address at the proxy, with the ports that the proxy has at any later time. */
+  #frontOf({ isSecure, ...address }: NonNullable<Hello["front"]>): ProxyFront {
+    const currentPorts = () => this.#shardPorts[isSecure ? "tls" : "plain"];
+    return {
+      ...address,
+      get shardPorts() {
+        return currentPorts();
+      },
+    };
   }
 
   #onBulkOffer({ flags, payload }: FrameInput): void {
@@ -263,6 +335,7 @@ export class ProxyConnection {
         if (this.#phase !== "closed") this.#output.writeControl({ stream, type: TO_PROXY.reset });
       },
     });
+    tunnel.attempt.front = hello.front && this.#frontOf(hello.front);
     this.#phase = "used";
     this.tunnels.set(stream, tunnel);
     // The limit counts sockets. Give it one whose `close` event is the tunnel's release.
@@ -274,6 +347,13 @@ export class ProxyConnection {
 }
 
 const OffsetSchema = v.pipe(v.number(), v.safeInteger());
+const HostSchema = v.pipe(v.string(), v.regex(/^[\w.:%-]{1,64}$/));
+const PortSchema = v.pipe(OffsetSchema, v.minValue(0), v.maxValue(65_535));
+const PortsSchema = v.pipe(
+  v.record(v.pipe(v.string(), v.regex(/^\w{1,64}$/)), PortSchema),
+  v.maxEntries(SHARDS_MAX),
+);
+const ShardPortsSchema = v.object({ plain: PortsSchema, tls: PortsSchema });
 const HelloSchema = v.object({
   protocol: v.picklist(["resp", "http"]),
   clusterId: v.string(),
@@ -293,7 +373,7 @@ const HelloSchema = v.object({
     argv: v.pipe(v.array(v.pipe(v.string(), v.regex(/^[^\u0100-\uffff]*$/))), v.nonEmpty()),
   })),
   client: v.optional(
-    v.object({ host: v.pipe(v.string(), v.regex(/^[\w.:%-]{1,64}$/)), port: OffsetSchema }),
+    v.object({ host: HostSchema, port: OffsetSchema }),
   ),
   port: v.optional(OffsetSchema),
   wantsNotices: v.optional(v.boolean()),
@@ -307,15 +387,33 @@ const HelloSchema = v.object({
   })),
   keepsCursors: v.optional(v.boolean()),
   overlaps: v.optional(v.boolean()),
+  isRedirected: v.optional(v.boolean()),
+  front: v.optional(
+    v.object({
+      host: HostSchema,
+      port: PortSchema,
+      isShardPort: v.boolean(),
+      isSecure: v.boolean(),
+    }),
+  ),
   consistency: v.optional(v.pipe(v.string(), v.transform(parseConsistency))),
 });
 
-/** Parses the frame that opens a stream, which anyone may send. Undefined if it is invalid. */
+/** Parses the frame that opens a stream. Undefined if it is invalid. */
 function parseHello(payload: Buffer): Hello | undefined {
+  const hello = parseJson(HelloSchema, payload);
+  if (hello === undefined) return undefined;
+  const { start, kept, confirmed, answered } = hello;
+  return start <= kept && kept <= answered && confirmed <= answered ? hello : undefined;
+}
+
+/** Parses a payload, which anyone may send. Undefined if it is invalid. */
+function parseJson<Schema extends v.GenericSchema>(
+  schema: Schema,
+  payload: Buffer,
+): v.InferOutput<Schema> | undefined {
   try {
-    const hello = v.parse(HelloSchema, JSON.parse(payload.toString()));
-    const { start, kept, confirmed, answered } = hello;
-    return start <= kept && kept <= answered && confirmed <= answered ? hello : undefined;
+    return v.parse(schema, JSON.parse(payload.toString()));
   } catch {
     return undefined;
   }

@@ -14,6 +14,7 @@ export interface ProxiedNode {
   onProxyTooOld?(host: string): void;
   standing(): NodeStanding;
   members(viewpoint: Viewpoint): Report["members"];
+  roster(viewpoint: Viewpoint): Report["roster"];
   /** Serves HTTP in a tunnel. */
   acceptHttp(tunnel: Tunnel): void;
 }

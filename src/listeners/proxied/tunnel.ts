@@ -77,6 +77,13 @@ export class Tunnel implements StreamSocket {
   onFinish: (isComplete: boolean) => void = () => {};
   /** Called when the former attempt of a subscriber has ended. */
   onTakeOver: (delivered: MessageCursor) => void = () => {};
+  /** Asks to end this side after its output, because the client belongs to another shard. */
+  onMoved: (shard: string) => void = (shard) => {
+    this.destination = { shard };
+    this.end();
+  };
+  /** Where the client continues when this side ends. Only a subscriber needs a cursor. */
+  destination: { readonly shard: string; readonly cursor?: MessageCursor } | undefined;
   readonly output: StreamOutput;
   readonly #options: TunnelOptions;
   readonly #listeners: Record<string, ((chunk: Buffer) => void)[] | undefined> = {};
@@ -112,6 +119,7 @@ export class Tunnel implements StreamSocket {
     this.attempt = server.beginAttempt(hello, {
       failed: () => this.move(),
       changed: () => this.onChange(),
+      moved: (shard) => this.onMoved(shard),
     });
     if (flags & FLAG.unsettled) this.attempt.confirmEarlier(id);
     output.onDrain = () => this.#phase === "moving" ? this.release() : this.#emit("drain");
@@ -216,6 +224,13 @@ export class Tunnel implements StreamSocket {
     this.onEnding();
     this.flush();
     if (this.isClosed) return;
+    if (this.destination !== undefined) {
+      const { shard, cursor } = this.destination;
+      const numbers: number[] = [];
+      if (cursor !== undefined) pushCursor(numbers, cursor);
+      this.output.send(TO_PROXY.moved, /* flags */ 0, numbers, toBuffer(shard));
+      this.movesAtEnd = true;
+    }
     if (!this.movesAtEnd) this.output.send(TO_PROXY.close);
     else if (this.output.queuedBytes === 0) return this.release();
     this.#linger(this.movesAtEnd ? "moving" : "closing");

@@ -2,6 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import type { Bytes } from "../../base/bytes.ts";
+import type { ProxyFront } from "../../commands/client_view.ts";
 import type { AttemptStart } from "../../server/features/proxy_sessions/attempt.ts";
 import type { MessageCursor } from "../../base/log_place.ts";
 import type { NodeStanding } from "../../server/features/proxy_sessions/standing.ts";
@@ -46,6 +47,8 @@ export const TO_NODE = {
   window: 9,
   /** As `data`, and a MessageCursor: the former attempt has ended after the messages up to there. */
   takeOver: 10,
+  /** JSON: the ShardPorts of the proxy. */
+  shardPorts: 11,
 } as const;
 
 /** The types of a node's frames. */
@@ -71,6 +74,11 @@ export const TO_PROXY = {
   refused: 8,
   /** The subscriptions are restored. */
   subscribed: 9,
+  /**
+   * The ID of the shard at which the client continues, and for a subscriber, its MessageCursor
+   * there. Ends the attempt. None of the input after the last mark has run.
+   */
+  moved: 10,
 } as const;
 
 /** The frames for bulk connections, in both directions. The flags are a connection's ID. */
@@ -198,6 +206,30 @@ export interface Hello extends AttemptStart {
   readonly keepsCursors?: boolean;
   /** Whether the former attempt still delivers messages, until `takeOver`. */
   readonly overlaps?: boolean;
+  /** Where the client has connected. A proxy of 0.9.0 omits it, and does not know `moved`. */
+  readonly front?: Omit<ProxyFront, "shardPorts"> & { readonly isSecure: boolean };
+}
+
+/** A proxy's ports for Cluster clients, by the ID of their shard. */
+export type ShardPorts = Readonly<Record<"plain" | "tls", ProxyFront["shardPorts"]>>;
+
+/** The pseudo-request that restores watched keys, and its item that says that one has changed. */
+export const WATCHED = { request: "@watched", changed: "changed" } as const;
+
+/** The address of a node for clients. */
+export interface MemberAddress {
+  readonly id: number;
+  readonly host: string;
+  readonly port: number;
+}
+
+/** The shards of a cluster, in the order of its roster. */
+export interface RosterReport {
+  readonly id: string;
+  readonly version: number;
+  readonly shards: readonly { readonly id: string; readonly members: readonly MemberAddress[] }[];
+  /** The shard of the default tenant, unless that is spread. */
+  readonly defaultHome?: string;
 }
 
 export interface Report extends Omit<NodeStanding, "logTimeMs"> {
@@ -207,14 +239,12 @@ export interface Report extends Omit<NodeStanding, "logTimeMs"> {
   readonly acceptsBulk?: true;
   /** Whether the node continues a subscriber from its cursor, or else closes it. Not in 0.9.0. */
   readonly takesCursors?: true;
-  readonly members?: readonly {
-    readonly id: number;
-    readonly host: string;
-    readonly port: number;
-  }[];
+  readonly members?: readonly MemberAddress[];
+  /** Absent if the cluster never had a second shard. */
+  readonly roster?: RosterReport;
 }
 
-export function jsonPayload(value: Hello | StateChange | Report): Buffer {
+export function jsonPayload(value: Hello | StateChange | Report | ShardPorts): Buffer {
   return Buffer.from(JSON.stringify(value));
 }
 

@@ -8,6 +8,7 @@ import { encodeRequest } from "../../resp/encoder.ts";
 import { NOT_KEPT } from "../../server/features/proxy_sessions/other_commands.ts";
 import { LOG_START, type MessageCursor } from "../../base/log_place.ts";
 import { MovedSubscriber } from "../../server/features/pubsub/moved_subscriber.ts";
+import { PlacedPush } from "../../server/features/pubsub/places.ts";
 import type { Watches } from "../../server/clients/watches.ts";
 import { ProxiedWatches } from "./proxied_watches.ts";
 import type { Bytes } from "../../base/bytes.ts";
@@ -15,7 +16,10 @@ import { isStale } from "../../commands/levels.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
 import type { Tunnel } from "../proxied/tunnel.ts";
 
-/** `MEMORY_WRITES timeline`: a pseudo-request that restores the attempt's `memoryTimeline`. */
+/**
+ * `MEMORY_WRITES timeline [cluster]`: a pseudo-request that restores the attempt's `memoryTimeline`.
+ * Another shard ignores it, because a move has synced those writes.
+ */
 const MEMORY_WRITES = "@memory-writes";
 
 /** A request that has begun, with the state of its connection after it. */
@@ -97,6 +101,7 @@ export class ProxiedSession extends RespSession {
     this.#settleIfIdle();
     tunnel.onChange = () => server.answers.touch(this);
     tunnel.onFinish = (isComplete) => void this.#finishAfterMessages(isComplete);
+    tunnel.onMoved = (shard) => void this.#leaveFor(shard);
     tunnel.onTakeOver = (delivered) => void this.#movedSubscriber?.takeOver(delivered);
     tunnel.onEnding = () => {
       // If a stop times out while messages are awaited, close the client. A move would hide the
@@ -182,7 +187,7 @@ export class ProxiedSession extends RespSession {
         this.close(/* now */ true);
       }
     }
-    if (this.#isRestoring) return true;
+    if (this.#isRestoring || this.#isFromNextShard(reply)) return true;
     if (this.#movedSubscriber === undefined || !(reply instanceof PushReply)) {
       return super.deliver(reply, onNoSpace);
     }
@@ -196,6 +201,12 @@ export class ProxiedSession extends RespSession {
     this.#mark();
     super.flush();
     this.#tunnel.flush();
+    // A client that waits for pushes sends no request that would take it to its tenant's new home.
+    const isCaughtUp = this.#begunEndOffset >= this.#tunnel.hello.sent && !this.#hasHeldRequest &&
+      this.#movedSubscriber?.isResumed !== false;
+    if (isCaughtUp && this.#tunnel.progress.flags & FLAG.stays) {
+      this.#tunnel.attempt.followTenant(this, this.#begunEndOffset);
+    }
   }
 
   override blockedAs(argv: readonly Bytes[]): void {
@@ -204,12 +215,35 @@ export class ProxiedSession extends RespSession {
 
   override close(now = false): void {
     this.#mustClose = true;
+    this.#tunnel.destination = undefined;
     super.close(now);
   }
 
   /** Sends no further mark, because a blocking command ends here without a reply. */
   override dismiss(): void {
     this.#tunnel.move();
+  }
+
+  /** Ends the attempt after its output. A subscriber first gets the last messages of this shard. */
+  async #leaveFor(shard: string): Promise<void> {
+    const tunnel = this.#tunnel;
+    if (this.type !== "pubsub") tunnel.destination = { shard };
+    else {
+      const move = this.#server.departureOf(this.tenantId);
+      if (move?.cursor === undefined) return this.missedMessages();
+      await this.#server.whenMessagesArrived(this.tenantId, /* isComplete */ true);
+      if (this.#mustClose) return;
+      tunnel.destination = { shard: move.target, cursor: move.cursor };
+    }
+    super.close();
+  }
+
+  /**
+   * Whether a push is a message that the tenant's new home has forwarded. The subscriber gets it there.
+   */
+  #isFromNextShard(reply: Reply): boolean {
+    return reply instanceof PushReply && !(reply instanceof PlacedPush) && this.idle &&
+      this.type === "pubsub" && this.#tunnel.attempt.isAway(this);
   }
 
   async #finishAfterMessages(isComplete: boolean): Promise<void> {
@@ -247,9 +281,11 @@ export class ProxiedSession extends RespSession {
   }
 
   /** Runs the pseudo-request MEMORY_WRITES. Returns false for any other request. */
-  #restoreTimeline([name, timeline]: readonly Bytes[]): boolean {
+  #restoreTimeline([name, timeline, cluster = this.#server.clusterId]: readonly Bytes[]): boolean {
     if (name !== MEMORY_WRITES) return false;
-    this.#sentTimeline = this.#tunnel.attempt.memoryTimeline = Number(timeline);
+    if (cluster === this.#server.clusterId) {
+      this.#sentTimeline = this.#tunnel.attempt.memoryTimeline = Number(timeline);
+    }
     this.#server.answers.touch(this);
     return true;
   }
@@ -264,7 +300,8 @@ export class ProxiedSession extends RespSession {
   #withTimeline(change: StateChange): StateChange {
     const timeline = this.#sentTimeline = this.#tunnel.attempt.memoryTimeline;
     if (timeline === undefined) return change;
-    return { ...change, before: change.before + encodeRequest([MEMORY_WRITES, `${timeline}`]) };
+    const request = encodeRequest([MEMORY_WRITES, `${timeline}`, this.#server.clusterId]);
+    return { ...change, before: change.before + request };
   }
 
   /** Adds the changes of `#joinedRequests`. A complete subscription list in them is current. */

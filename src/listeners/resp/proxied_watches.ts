@@ -3,16 +3,12 @@ import type { Session } from "../../server/clients/session.ts";
 import type { WatchedSince } from "../../server/clients/watch_history.ts";
 import type { Watches } from "../../server/clients/watches.ts";
 import type { Server } from "../../server/server.ts";
-import type { StateChange } from "../proxied/wire.ts";
+import { type StateChange, WATCHED } from "../proxied/wire.ts";
 
-/**
- * `WATCHED item …`: a pseudo-request that restores watched keys. An item is `db version position
- * key`, or else CHANGED or UNCERTAIN. The proxy keeps the items as it keeps the names of
- * subscriptions, so a WATCH sends only its own keys.
- */
-const WATCHED = "@watched";
-/** A watched key has changed. */
-const CHANGED = "changed";
+// `WATCHED.request item …` restores watched keys. An item is `db version position key`, or else
+// WATCHED.changed or UNCERTAIN. The proxy keeps the items as it keeps the names of subscriptions, so
+// a WATCH sends only its own keys.
+
 /** Some watched keys have no item. */
 const UNCERTAIN = "uncertain";
 const KEY_ITEM = /^(\d+) (\d+) (\d+) /;
@@ -34,7 +30,7 @@ export class ProxiedWatches {
 
   /** Takes the items of the pseudo-request WATCHED. Returns false for any other request. */
   receive(argv: readonly Bytes[]): boolean {
-    if (argv[0] !== WATCHED) return false;
+    if (argv[0] !== WATCHED.request) return false;
     this.#items = this.#items.concat(argv.slice(1));
     return true;
   }
@@ -50,7 +46,7 @@ export class ProxiedWatches {
       keys,
       seenPosition,
     );
-    watches.isDirty = this.#items.includes(CHANGED);
+    watches.isDirty = this.#items.includes(WATCHED.changed);
     // A node describes no keys before version 14.
     watches.isUncertain ||= this.#items.length === 0 || this.#items.includes(UNCERTAIN);
     this.#keyCount = watches.keys.length;
@@ -72,8 +68,8 @@ export class ProxiedWatches {
     if (removed.length + added.length === 0) return change;
     const subscriptions = [
       ...change?.subscriptions ?? [],
-      ...removed.map((item) => [WATCHED, item, false] as const),
-      ...added.map((item) => [WATCHED, item, true] as const),
+      ...removed.map((item) => [WATCHED.request, item, false] as const),
+      ...added.map((item) => [WATCHED.request, item, true] as const),
     ];
     return { ...change, subscriptions };
   }
@@ -87,7 +83,7 @@ export class ProxiedWatches {
     const keys = watches.keys.slice(this.#keyCount);
     this.#keyCount = watches.keys.length;
     if (!canMoveWatches || hasUndescribedKeys) return;
-    if (watches.isDirty) return this.#addOnce(CHANGED);
+    if (watches.isDirty) return this.#addOnce(WATCHED.changed);
     if (watches.bytes > KEPT_BYTES_MAX) return this.#addOnce(UNCERTAIN);
     for (const { db, version, key } of keys) {
       this.#items.push(`${db} ${version} ${seenPosition} ${key}`);

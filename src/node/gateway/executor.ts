@@ -12,15 +12,18 @@ import type {
   ExecuteOptions,
   HttpAudit,
   HttpExecutor,
+  HttpHomes,
   HttpTenants,
   NodeState,
   Outcome,
 } from "../../listeners/http/types.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { MetricsPage } from "../../server/metrics/metrics_page.ts";
 import { ChangeFeed } from "../../server/features/monitoring/change_feed.ts";
+import { tenantPosition } from "../../storage/metadata/stays.ts";
 import { BackupOverview } from "../backups/overview.ts";
 import type { NodeCore } from "../core.ts";
 import type { HttpGatewayOptions } from "./gateway.ts";
@@ -41,14 +44,22 @@ export function makeHttpExecutor(
   const changes = new ChangeFeed(metadata.changes, metadata.settings, durableIndex);
   const backups = config.backup && core.backups &&
     new BackupOverview(config.backup, core.backups, () => SYSTEM_CLOCK.monotonicMs());
+  let homes: HttpHomes | undefined;
   return {
     execute: router.execute,
     state() {
       if (core.group === undefined) return JOINING;
       const { identity, ops, role } = core.group;
       const { nodeId, clusterId } = identity;
-      const { isSharded } = ops.shards;
-      return { index: ops.applied.index, node: nodeId, role: ROLES[role], clusterId, isSharded };
+      const { isSharded, state: { self } } = ops.shards;
+      return {
+        index: ops.applied.index,
+        node: nodeId,
+        role: ROLES[role],
+        clusterId,
+        isSharded,
+        hadShards: self !== "",
+      };
     },
     defaultConsistency: () => core.server?.defaultConsistency,
     timelines: changes.timelines,
@@ -83,6 +94,11 @@ export function makeHttpExecutor(
     get changes() {
       return core.server === undefined ? undefined : changes;
     },
+    get homes() {
+      const { server, shards, tenants } = core;
+      if (server === undefined || shards === undefined) return undefined;
+      return homes ??= { server, shards, withLogin: (login) => tenants!.withLogin(login) };
+    },
   };
 }
 
@@ -93,7 +109,7 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
   return (commands, options) => {
     const { server, group } = core;
     if (server === undefined || group === undefined) return refuseAll(commands, NOT_STARTED);
-    return new BatchSession(server, commands, {
+    const outcome = new BatchSession(server, commands, {
       id: 0,
       nowMs: server.answers.nowMs,
       client: options?.client,
@@ -110,9 +126,17 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
       db: options?.db,
       watched: options?.watched,
       readsVersions: options?.readsVersions,
+      skipsCommandLogs: options?.skipsCommandLogs,
       takesRedirects: options?.takesRedirects,
+      skipsProxySession: options?.skipsProxySession,
       connection: options?.connection,
     }).run();
+    if (group.ops.shards.state.self === "") return outcome;
+    const { id } = options?.tenant ?? DEFAULT_CLIENT_TENANT;
+    return outcome.then(({ replies, position }) => {
+      const ofTenant = tenantPosition(core.storage.metadata.settings, id, position.index);
+      return { replies, position: { ...position, ofTenant } };
+    });
   };
 }
 
@@ -190,13 +214,13 @@ function makeHttpAudit(core: Pick<NodeCore, "server">): HttpAudit {
 }
 
 /** The tenants for HTTP requests. There are none until the node runs. */
-function makeHttpTenants(core: Pick<NodeCore, "tenants">): HttpTenants {
+function makeHttpTenants(core: Pick<NodeCore, "tenants" | "shards">): HttpTenants {
   return {
     catchUp: () => core.tenants?.catchUp() ?? Promise.resolve(NOT_STARTED),
     report({ id, isValid }) {
       const { tenants } = core;
       if (tenants === undefined || !isValid) return undefined;
-      return reportOf(describeTenant({ tenants }, tenants.table.withId(id)!));
+      return reportOf(describeTenant({ tenants, shards: core.shards! }, tenants.table.withId(id)!));
     },
   };
 }

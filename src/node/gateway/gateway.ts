@@ -2,7 +2,6 @@ import { hostname } from "node:os";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { Logger } from "../../base/log.ts";
-import { keySlot } from "../../base/slots.ts";
 import { commandMemoryBytes } from "../../commands/memory_limit.ts";
 import { HTTP_BODY_BYTES_MAX } from "../../constants.ts";
 import type { OtherHosts } from "../../listeners/client_port.ts";
@@ -181,7 +180,8 @@ function restoreOptionsOf(
     program,
     place: backup,
     clusterId: () => storage.log.identity?.clusterId,
-    shardOf: (key) => shards.owns(keySlot(key)) ? undefined : shards.ownerOf(keySlot(key)),
+    shardOf: (db, key) =>
+      shards.ownsKey(db, key) ? undefined : shards.ownerOf(shards.slotOf(db, key)),
     commandMemoryBytes: () => commandMemoryBytes(storage.metadata.settings),
     data,
     driver,

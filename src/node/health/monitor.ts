@@ -4,7 +4,7 @@ import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import { BACKGROUND_CHECK_MS, BALSA_VERSION } from "../../constants.ts";
 import { memberIds } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
-import { hostPort, isLoopback } from "../../runtime/addresses.ts";
+import { isLoopback } from "../../runtime/addresses.ts";
 import { isLoading } from "../../server/cluster/membership_requests.ts";
 import { diskMarginBytes } from "../../server/disk/disk_guard.ts";
 import type { BackupHealth } from "../../server/features/monitoring/info_sources.ts";
@@ -163,10 +163,10 @@ export class HealthMonitor {
 
   /** Triggers a report if requests have caused or ended a problem. Cheap: it builds no status. */
   #checkDataProblems(): void {
-    const { dataLimits, source } = this.#options.loop.group;
+    const { dataLimits, sources: { table } } = this.#options.loop.group;
     const exceeded = dataLimits.of(DEFAULT_TENANT).map((limit) => dataLimits.refusesWrites(limit));
-    const link = source.table.isFollowing && source.table.state.link;
-    const problems = `${exceeded} ${link} ${this.#isLoading}`;
+    const links = Array.from(table.active, (tenant) => table.of(tenant).state.link);
+    const problems = `${exceeded} ${links} ${this.#isLoading}`;
     if (problems !== this.#dataProblems) this.#options.core.deadlines.runSoon(this.#reportTask);
     this.#dataProblems = problems;
   }
@@ -286,7 +286,7 @@ export class HealthMonitor {
 
   #ownHealth(): NodeHealth {
     const { loop: { group, server }, core: { cluster, services, backup } } = this.#options;
-    const { memoryDurability: { durableState }, dataLimits, replicas: { problem } } = group;
+    const { memoryDurability: { durableState }, dataLimits } = group;
     const { replicaLimit } = server.admission;
     return {
       applied: durableState.index,
@@ -315,14 +315,17 @@ export class HealthMonitor {
       isMemoryPath: group.leadership.isLeader && group.isMemoryPath,
       stoppedServices: [
         ...services.stopped,
-        ...problem === "" ? [] : [{ name: "Redis replicas", error: utf8Decode(problem) }],
+        ...group.replicas.problems.map(({ tenant, problem }) => ({
+          name: `Redis replicas${tenant === undefined ? "" : ` of tenant '${tenant}'`}`,
+          error: utf8Decode(problem),
+        })),
       ],
     };
   }
 
   #gatherInput(status: ClusterStatus): HealthInput {
     const { loop: { group, shards }, core: { cluster } } = this.#options;
-    const { disk, source: { table: { isFollowing, state } } } = group;
+    const { disk } = group;
     const { peers, contactMs } = group.raft.status();
     const nowMs = group.monotonicMs();
     const healthOf = (id: NodeId): MemberHealth => {
@@ -343,15 +346,12 @@ export class HealthMonitor {
         divergedAt: this.#divergedAt.get(id),
       };
     };
-    const address = hostPort(utf8Decode(state.host), state.port);
     return {
       nowMs: group.wallMs(),
       status,
       members: new Map(status.members.map(({ id }) => [id, healthOf(id)])),
       isDiskFull: !disk.acceptsData,
-      source: isFollowing
-        ? { address, link: state.link, problem: utf8Decode(state.problem) }
-        : undefined,
+      sources: group.sources.statuses,
       whyNotJoined: cluster.whyNotJoined,
       isRemoved: cluster.isRemoved,
       lostWrites: group.lostWrites.all,

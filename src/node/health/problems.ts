@@ -2,7 +2,7 @@
 // pure. Each generator checks one area, and `problemsOf` joins their results.
 
 import { sizeText } from "../../base/size_text.ts";
-import { shortShardId } from "../../commands/shards_view.ts";
+import { shortShardId } from "../../base/placement.ts";
 import { CERTIFICATE_NOTICE_MS } from "../../sockets/certificates.ts";
 import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
@@ -15,6 +15,7 @@ import {
 } from "../../state_versions.ts";
 import type { NodeHealth } from "./report.ts";
 import type { LostWrites } from "../../storage/metadata/lost_writes.ts";
+import type { SourceStatus } from "../../server/features/replication/source_links.ts";
 
 /** The severity of each problem. The codes are stable: alerts and scripts depend on them. */
 export const SEVERITIES = {
@@ -40,6 +41,7 @@ export const SEVERITIES = {
   replicaof_disconnected: "critical",
   certificate_expired: "critical",
   certificate_invalid: "critical",
+  proxy_clients_unserved: "critical",
   shard_down: "critical",
   shard_detached: "critical",
   shard_not_added: "critical",
@@ -122,8 +124,8 @@ export interface HealthInput {
   readonly members: ReadonlyMap<number, MemberHealth>;
   /** Too few voters have free space, so commands that add data are refused. */
   readonly isDiskFull: boolean;
-  /** The server that REPLICAOF names; absent if the cluster follows none. */
-  readonly source?: { readonly address: string; readonly link: string; readonly problem: string };
+  /** The servers that tenants follow by REPLICAOF. */
+  readonly sources?: readonly SourceStatus[];
   /** Why the node is alone although it was started with --join. */
   readonly whyNotJoined?: string;
   /** Whether this node was removed. It may never get the entry that says so. */
@@ -601,9 +603,13 @@ function* backupProblems(input: HealthInput): Problems {
   }
 }
 
-function* sourceProblems({ source }: HealthInput): Problems {
-  if (source === undefined || source.link === "connected") return;
-  const { address, link } = source;
+function* sourceProblems({ sources = [] }: HealthInput): Problems {
+  for (const source of sources) if (source.link !== "connected") yield* linkProblems(source);
+}
+
+function* linkProblems(source: SourceStatus): Problems {
+  const { tenant, link } = source;
+  const address = source.address + (tenant === undefined ? "" : ` to tenant '${tenant}'`);
   const reason = source.problem === "" ? "" : `: ${source.problem}`;
   if (link === "stopped") {
     yield problem(

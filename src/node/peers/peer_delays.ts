@@ -20,6 +20,11 @@ const SHORT_INTERVAL_MS = 100;
  * some.
  */
 const SAMPLES = 8;
+/**
+ * The cap on the leader's lag, with which an election still begins within ISOLATED_MS. A leader
+ * that alone is slower should be replaced, and a follower waits for up to six times the delay.
+ */
+const LEADER_LAG_MS_MAX = 600;
 
 /**
  * Measures the round trips between the voters, for their election timeouts. A request contains its
@@ -124,7 +129,8 @@ export class PeerDelays {
     const known = voters.filter((id) =>
       id === self || this.#samples.has(id) || this.#peerLagsMs.has(id)
     );
-    raft.delayMs = Math.max(lag.ms, majorityDelayMs(known.map(delayTo), voters), delayTo(leader));
+    const leaderMs = Math.min(delayTo(leader), this.#roundTripMs(leader) + LEADER_LAG_MS_MAX);
+    raft.delayMs = Math.max(lag.ms, majorityDelayMs(known.map(delayTo), voters), leaderMs);
   }
 
   /** The round trip to a voter; 0 if it is not known. */

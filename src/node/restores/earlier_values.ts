@@ -83,7 +83,7 @@ export class EarlierValuesReader implements EarlierValues {
       mkdirSync(path, { mode: 0o700 });
       search.reader = new ReaderProcess(program, {
         ...taskOf(this.#options, join(path, "data")),
-        selection: { until: "latest", sinceMs, cluster: shardOf?.(key), target: clusterId() },
+        selection: { until: "latest", sinceMs, cluster: shardOf?.(db, key), target: clusterId() },
         pattern: key,
         db,
       });

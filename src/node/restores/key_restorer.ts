@@ -37,7 +37,7 @@ export interface KeyRestorerOptions extends KeyWriterOptions {
   /** The id of this node's cluster, whose backup is the default. */
   readonly clusterId: () => string | undefined;
   /** The shard that owns a key; undefined if it is this one. */
-  readonly shardOf?: (key: Bytes) => string | undefined;
+  readonly shardOf?: (db: number, key: Bytes) => string | undefined;
   /** The value of `command-memory-limit`. */
   readonly commandMemoryBytes: () => number;
   /** The node's data directory. */

@@ -1,5 +1,4 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { keySlot } from "../../base/slots.ts";
 import { isModuleType, moduleType } from "../../commands/module_types.ts";
 import type { KeyVersion } from "../../listeners/console/api_types.ts";
 import type { Entry } from "../../raft/types.ts";
@@ -74,7 +73,7 @@ export class KeyVersions implements ReplayObserver {
 
   /** Returns the versions, oldest first, once the replay has ended. */
   finish(storage: NodeStorage): readonly KeyVersion[] {
-    if (!storage.ops.shards.owns(keySlot(this.#key))) {
+    if (!storage.ops.shards.ownsKey(this.#db, this.#key)) {
       throw new BackupError("the key has just moved to another shard: try again");
     }
     this.#startIfOwned(storage);
@@ -87,7 +86,7 @@ export class KeyVersions implements ReplayObserver {
    * Discards all versions while another shard owns the slot.
    */
   #startIfOwned({ ops: { applied, shards } }: NodeStorage): void {
-    if (shards.isSharded && !shards.owns(keySlot(this.#key))) {
+    if (!shards.ownsKey(this.#db, this.#key)) {
       this.#versions = [];
       this.#pendingChange = undefined;
       return;

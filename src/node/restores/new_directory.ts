@@ -135,11 +135,12 @@ export class NewDirectory {
 
   /** Removes what belongs to the former cluster, and not to its data. */
   #leaveFormerCluster(): void {
-    const { ops, metadata: { source, settings, stream } } = this.storage;
-    // Stop REPLICAOF, because the source's data would replace the restored data.
-    if (source.isFollowing) source.stopFollowing();
+    const { ops, metadata: { sources, settings, streams } } = this.storage;
+    // Stop REPLICAOF, because a source's data would replace the restored data.
+    for (const tenant of sources.active) sources.of(tenant).stopFollowing();
     clearStagingDatabases({ ops });
-    if (stream.state.isOn) {
+    for (const tenant of streams.active) {
+      const stream = streams.of(tenant);
       stream.update({ run: stream.state.run + 1, isOn: false, offset: 0, db: -1, syncs: 0 });
     }
     for (const name of lostWritesNames(settings)) settings.delete(name);

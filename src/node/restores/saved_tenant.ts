@@ -20,6 +20,7 @@ export interface SavedIndex {
 /** What a tenant has besides its keys. */
 export interface SavedTenant {
   readonly id: TenantId;
+  readonly isSpread: boolean;
   /** The code of its function libraries. */
   readonly libraries: readonly Bytes[];
   readonly indexes: readonly Definition[];
@@ -45,12 +46,18 @@ export function savedIndexes({ metadata }: NodeStorage, tenant: TenantId): Saved
     }));
 }
 
-/** Throws BackupError if there is no tenant of that name. */
-export function savedTenant(storage: NodeStorage, name: Bytes): SavedTenant {
+/**
+ * Undefined on a shard without the tenant's first slot, because a whole tenant has its functions
+ * and indexes only at its home. Throws BackupError if there is no tenant of that name.
+ */
+export function savedTenant(storage: NodeStorage, name: Bytes): SavedTenant | undefined {
   const id = savedTenantId(storage, name);
+  const { shards } = storage.ops;
+  if (!shards.owns(shards.baseOf(id))) return undefined;
   const { limits, settings } = storage.metadata.tenants.withId(id)!;
   return {
     id,
+    isSpread: shards.isSpread(id),
     libraries: storage.metadata.scripting.librariesOf(id).all.map(({ code }) => code),
     indexes: savedIndexes(storage, id).map(({ definition }) => definition),
     parameters: Object.entries({ ...limits, ...settings }).flatMap((pair) => {

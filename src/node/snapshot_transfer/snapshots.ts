@@ -109,6 +109,8 @@ export class Snapshots implements SnapshotService {
   /** When a received snapshot was last in use. It is deleted after `snapshotIdleMs` without use. */
   #lastUsedMs = 0;
   #isInstalling = false;
+  /** When the running installation began, and how long the finished ones took. */
+  readonly #installTime = { startMs: 0, finishedMs: 0 };
   #isStopped = false;
 
   constructor(options: SnapshotsOptions) {
@@ -248,10 +250,8 @@ export class Snapshots implements SnapshotService {
 
   /** Waits while the leader deletes the keys and fields that have expired by now. */
   async #awaitExpiry(): Promise<void> {
-    const { storage: { ops, metadata }, clock } = this.#options;
+    const { storage: { ops }, clock } = this.#options;
     this.#throwIfUnavailable();
-    // While the cluster follows a Redis server, that server decides when keys are deleted.
-    if (metadata.source.isFollowing) return;
     const timeMs = this.#group!.time.nowMs();
     let index = -1;
     let deadlineMs = Infinity;
@@ -324,6 +324,12 @@ export class Snapshots implements SnapshotService {
     return this.#isInstalling;
   }
 
+  /** How long this node has been installing snapshots, in total. */
+  get installingMs(): number {
+    const { startMs, finishedMs } = this.#installTime;
+    return finishedMs + (this.#isInstalling ? this.#options.clock.monotonicMs() - startMs : 0);
+  }
+
   /** Whether a snapshot is being received or installed. */
   get isReceiving(): boolean {
     return this.#isInstalling || this.#intake.isActive;
@@ -389,7 +395,10 @@ export class Snapshots implements SnapshotService {
 
   install(snapshot: SnapshotMeta): void {
     this.#isInstalling = true;
-    this.#install(snapshot).catch(this.#options.fatal);
+    const { clock, fatal } = this.#options;
+    const time = this.#installTime;
+    const startMs = time.startMs = clock.monotonicMs();
+    this.#install(snapshot).then(() => time.finishedMs += clock.monotonicMs() - startMs, fatal);
   }
 
   async #install(snapshot: SnapshotMeta): Promise<void> {

@@ -66,7 +66,7 @@ export class Admission {
     const { raft, ops, scripting, disk, reads, writes, coldWrites } = group;
     const common = { ...options, raft, ops, scripting, disk, writes, waiting };
     this.pause = new ClientPause(scripting, waiting, () => {
-      coldWrites.setPaused(this.pause.isActive);
+      coldWrites.setPaused((tenant) => this.pause.modeOf(tenant) !== "none");
       rulesChanged();
     });
     this.departedClients = new DepartedClients({
@@ -111,7 +111,7 @@ export class Admission {
       this.departedClients, // the client may have left while this node was away
       this.separation, // this node is cut off from its cluster
       this.replicaLimit, // min-replicas-to-write
-      group.source, // the cluster is a replica
+      group.sources, // the tenant is a replica
       this.requestMemory.timeouts, // the request has waited too long for memory
       keptNamesRule(budget), // too many watched keys or channels
       new DiskLimit(common), // before maxmemory, because a full disk may stop the eviction

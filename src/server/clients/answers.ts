@@ -213,7 +213,7 @@ export class Answers {
       session.lastActiveMs = this.nowMs;
       if (value instanceof ErrorReply) session.attempt?.endIfUnavailable(value);
       if (value instanceof Moved) value = this.#options.redirect(session, value);
-      finish(value, clock.monotonicMs() - startMs);
+      finish(value, command.blocksClient ? durationMs : clock.monotonicMs() - startMs);
       session.subscription?.confirmed();
     }).catch(fatal);
   }
@@ -272,13 +272,15 @@ export class Answers {
   /**
    * Delivers the reply of a data command in progress, then the replies that waited behind it, and
    * counts the command. `onNoSpace` decides what happens to a reply that does not fit in memory.
-   * Returns false, and delivers nothing, if the reply must wait for memory.
+   * Returns false, and delivers nothing, if the reply must wait for memory. The latency of a
+   * command that has blocked ends at `blockedAtMs`, because the client asked for the wait.
    */
   complete(
     pending: Pending,
     reply: Reply,
     durationMs: number,
     onNoSpace: OnNoSpace = pending.command.path === "read" ? "refuse" : "lose",
+    blockedAtMs?: number,
   ): boolean {
     const { session } = pending;
     const command = pending.command.tries ?? pending.command;
@@ -287,14 +289,19 @@ export class Answers {
     }
     if (reply instanceof ErrorReply) session.attempt?.endIfUnavailable(reply);
     if (pending.isPutBack) reply = POP_UNDONE;
-    if (reply instanceof Moved) reply = this.#options.redirect(session, reply);
+    // The local commands behind a command that did not run here must not run here either.
+    let refusal = reply === WITHDRAWN ? WITHDRAWN : undefined;
+    if (reply instanceof Moved) {
+      const redirection = reply = this.#options.redirect(session, reply);
+      if (session.attempt?.isOver) refusal = redirection;
+    }
     const wantsReply = !pending.silent && !session.localRunning;
     if (wantsReply && session.deliver(reply, onNoSpace) === false) return false;
     session.attempt?.onAnswered(reply, pending);
     const readyReplies = session.recordAnswer();
     for (let i = 0; i < readyReplies.length; i++) {
       const next = readyReplies[i];
-      if (typeof next === "function") next(reply === WITHDRAWN ? WITHDRAWN : undefined);
+      if (typeof next === "function") next(refusal);
       else session.deliver(next);
     }
     this.touch(session);
@@ -306,7 +313,7 @@ export class Answers {
       this.metrics.countRejected(command, reply);
       return true;
     }
-    const latencyMs = Math.max(0, this.turnMs() - pending.startMs);
+    const latencyMs = Math.max(0, (blockedAtMs ?? this.turnMs()) - pending.startMs);
     this.metrics.countCall(command, durationMs, reply, latencyMs);
     this.#report(session, command, withoutWrappers(pending.argv), durationMs, reply);
     if (command.path === "write") {

@@ -28,8 +28,8 @@ export interface ClientTenant extends Pick<CommandObserver, "ran"> {
   rejected(session: Session, command: RunnableCommand | undefined, reply: ErrorReply): void;
   /** Removes a session from the tenant's count of connections. */
   release(session: Session): void;
-  /** What local commands see of `node`. */
-  viewOf(node: NodeView): NodeView;
+  /** What the local commands of a session see of `node`. */
+  viewOf(node: NodeView, session: Session): NodeView;
   /**
    * Counts an event stream as a connection of the tenant, until the returned function is called.
    */

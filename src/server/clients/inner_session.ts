@@ -6,8 +6,8 @@ import { Session } from "./session.ts";
 /** Submits a data command of a session. Returns false if its commands in progress come first. */
 export type Submit = (session: Session, command: DataCommand, argv: readonly Bytes[]) => boolean;
 
-/** Runs one data command without a client. Resolves to its reply. */
-export type RunStep = (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
+/** Runs one data command without a client, in database 0 by default. Resolves to its reply. */
+export type RunStep = (command: DataCommand, argv: readonly Bytes[], db?: number) => Promise<Reply>;
 
 /** A data command, with its arguments in the log. */
 export type InnerCall = readonly [command: DataCommand, argv: readonly Bytes[]];

@@ -4,6 +4,7 @@ import {
   type ClientView,
   type Consistency,
   type Durability,
+  type ProxyFront,
   type TrackingState,
 } from "../../commands/client_view.ts";
 import type { DataCommand, LocalCommand, RunnableCommand } from "../../commands/command.ts";
@@ -58,6 +59,8 @@ export interface AttemptView {
   readonly isOver: boolean;
   /** Whether the proxy replays requests only to restore their state. The client has the replies. */
   readonly isRestoring: boolean;
+  /** Whether the request only rebuilds state: it is restored, or precedes a write that has run. */
+  readonly isReplaying: boolean;
   /** Whether reads must go through the log. */
   readonly logsReads: boolean;
   /** Whether a write that seems to change nothing may be tried as a read (../reads/noops.ts). */
@@ -89,6 +92,22 @@ export interface AttemptView {
   onBlocked(): number;
   /** The level that the proxy sets for clients that choose none. */
   readonly consistency: Consistency | undefined;
+  readonly front: ProxyFront | undefined;
+  /** Whether the client has just come from another shard. */
+  readonly isRedirected: boolean;
+}
+
+/** An HTTP request behind a proxy, which the proxy sends again after a failure. */
+export interface ProxiedRequest {
+  /** Whether an earlier attempt may have run commands of the request. */
+  readonly isRepeated: boolean;
+  /** Whether this is the request's first batch of commands. */
+  readonly isFirstBatch: boolean;
+  /**
+   * Has the proxy send the request to another shard. Resolves when the attempt has ended, or to
+   * false if it cannot leave.
+   */
+  leaveFor(shard: string): Promise<boolean>;
 }
 
 /** Ends the hold on the elements of a pop: releases them, or else puts them back. */
@@ -126,6 +145,8 @@ export interface ClientConnection {
    * function that runs its commands. With `keepsReads`, the log also keeps the replies of reads.
    */
   readonly adopt?: (session: Session, keepsReads: boolean) => (argv: readonly Bytes[]) => boolean;
+  /** Only for HTTP behind a proxy, with several shards: call it before each batch of commands. */
+  readonly beginBatch?: () => ProxiedRequest;
 }
 
 /** One client: its settings, and its commands in progress. Listeners extend it to send replies. */
@@ -147,6 +168,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   isFinishing = false;
   /** See DataContext. */
   readonly deepestFirst: boolean = false;
+  /** SLOWLOG and COMMANDLOG omit this client's commands. */
+  skipsCommandLogs = false;
   /** Makes the reply for a redirection, if the client cannot follow an address. */
   redirected?(moved: ErrorReply): ErrorReply;
 
@@ -166,6 +189,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   replyMode: "on" | "off" | "skip" = "on";
   acceptsRedirects = false;
   reportedRole: ClientView["reportedRole"];
+  knowsSlots = false;
   fieldsets: Fieldsets = NO_FIELDSETS;
 
   // --- login and permissions (features: access_control, tenants) ---------------------------------
@@ -359,6 +383,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** The levels that the client has set for itself. */
   get chosenLevels(): { readonly consistency?: Consistency; readonly durability?: Durability } {
     return { consistency: this.#consistency, durability: this.#durability };
+  }
+
+  get proxyFront(): ProxyFront | undefined {
+    return this.attempt?.front;
   }
 
   get isProxied(): boolean {

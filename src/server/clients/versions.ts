@@ -1,6 +1,5 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { keySlot } from "../../base/slots.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { fingerprint } from "../../storage/metadata/idempotency.ts";
@@ -17,7 +16,7 @@ export function versionOf(context: DataContext, db: number, name: Bytes): number
   const { shards } = context.ops;
   if (db === SLOT_DB) return 0;
   // A key of another shard never matches, because that shard may have changed it.
-  if (db >= 0 && shards.isSharded && !shards.owns(keySlot(name))) return -1;
+  if (db >= 0 && !shards.ownsKey(db, name)) return -1;
   if (db >= 0) return context.findInDatabase(db, name)?.version ?? 0;
   const { users, settings } = context;
   assert(users !== undefined && settings !== undefined, "it runs where the state is changed");

@@ -68,9 +68,10 @@ export class Watchers implements TouchListener {
   }
 
   /** Dirties the watches on keys that may change unobserved, because they have left the shard. */
-  markAllDirty(isAffected: (key: Bytes) => boolean): void {
+  markAllDirty(isAffected: (db: number, key: Bytes) => boolean): void {
     for (const [name, watchesOfKey] of this.#byKey) {
-      if (!isAffected(name.slice(name.indexOf(":") + 1))) continue;
+      const db = parseInt(name);
+      if (db < 0 || !isAffected(db, name.slice(name.indexOf(":") + 1))) continue;
       for (const watches of watchesOfKey) watches.isDirty = true;
     }
   }

@@ -11,7 +11,7 @@ export interface MemoryDurabilityOptions {
   readonly raft: RaftCore;
   readonly log: Pick<RaftLog, "hasUnsynced" | "setHasUnsynced">;
   readonly ops: Pick<RedisOperations, "applied" | "shards">;
-  readonly metadata: Pick<Metadata, "stream">;
+  readonly metadata: Pick<Metadata, "streams">;
   readonly driver: Pick<RaftDriver, "diskFull">;
   /** Called when applied entries have become durable. */
   readonly onDurable: () => void;
@@ -60,7 +60,7 @@ export class MemoryDurability {
    */
   get isAllowed(): boolean {
     const { ops, metadata, driver } = this.#options;
-    return !driver.diskFull && !metadata.stream.isFollowed && !ops.shards.isMoving;
+    return !driver.diskFull && !metadata.streams.isAnyFollowed && !ops.shards.isMoving;
   }
 
   /** Calls `run` once the entry `index` is durable: immediately, or at the end of a later turn. */

@@ -1,8 +1,8 @@
+import { hashSlotsIn, shortShardId } from "../../base/placement.ts";
 import process from "node:process";
 import type { Histogram } from "../../base/histogram.ts";
 import { countSlots } from "../../base/slots.ts";
 import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
-import { shortShardId } from "../../commands/shards_view.ts";
 import { BALSA_VERSION } from "../../constants.ts";
 import type { RaftStatus } from "../../raft/types.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../../runtime/runtime.ts";
@@ -509,8 +509,8 @@ const SHARD_FAMILIES: readonly MetricFamily[] = [
   ),
   gauge(
     "shard_slots",
-    "Hash slots of a shard.",
-    byShard(({ runs }, id) => countSlots(slotsOf(runs, id))),
+    "Hash slots of the default tenant on a shard.",
+    byShard(({ runs }, id) => countSlots(hashSlotsIn(slotsOf(runs, id), 0))),
   ),
   gauge(
     "shard_up",

@@ -4,7 +4,7 @@ import { DataContext } from "../../commands/data_context.ts";
 import { mayBeNoop, noopReplyOf } from "../../commands/noops.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import { isExpiredAt } from "../../storage/expiry_rule.ts";
-import type { SourceTable } from "../../storage/metadata/source.ts";
+import type { Sources } from "../../storage/metadata/source.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Waiting } from "../../commands/waiting_part.ts";
@@ -52,18 +52,18 @@ export interface TriedWrite {
  */
 export class Noops {
   readonly #ops: RedisOperations;
-  readonly #source: Pick<SourceTable, "isFollowing">;
+  readonly #sources: Pick<Sources, "isFollowing">;
   readonly #context: DataContext;
   /** Caches the result of `#asRead` for each write command. */
   readonly #readsByWrite = new WeakMap<DataCommand, DataCommand>();
 
   constructor(
     ops: RedisOperations,
-    source: Pick<SourceTable, "isFollowing">,
+    sources: Pick<Sources, "isFollowing">,
     { scripting, polls }: Partial<Pick<DataContext, "scripting" | "polls">> = {},
   ) {
     this.#ops = ops;
-    this.#source = source;
+    this.#sources = sources;
     this.#context = new DataContext(ops, new Prng(0), { scripting });
     this.#context.polls = polls;
   }
@@ -90,7 +90,7 @@ export class Noops {
   /** Whether the result of a first check still holds at the time of the given context. */
   isCurrent({ index, expireAtMs }: NoopCheck, context: DataContext): boolean {
     return index === this.#ops.applied.index && !isExpiredAt(context, expireAtMs, context.nowMs) &&
-      !this.#source.isFollowing;
+      !this.#sources.isFollowing(context.tenantId);
   }
 
   /**
@@ -147,8 +147,8 @@ export class Noops {
       seemsNoop: undefined,
       waiting: undefined,
       run: (context, argv) => {
-        // The log refuses writes while the cluster follows another server.
-        if (this.#source.isFollowing) return NOT_A_NOOP;
+        // The log refuses writes while the tenant follows another server.
+        if (this.#sources.isFollowing(context.tenantId)) return NOT_A_NOOP;
         // Run the check as a write would run, so that its lookups count as neither keyspace hits
         // nor misses.
         context.isLocal = false;

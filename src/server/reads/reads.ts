@@ -44,7 +44,7 @@ export interface ReadsOptions
   readonly time: LogClock;
   readonly prng: Prng;
   readonly scripting: ScriptSurroundings;
-  readonly metadata: Pick<Metadata, "source" | "settings" | "tenants" | "users">;
+  readonly metadata: Pick<Metadata, "sources" | "settings" | "tenants" | "users">;
   readonly polls?: DataContext["polls"];
   readonly countForTenant: DataContext["countForTenant"];
   readonly link: PeerLink;
@@ -175,7 +175,7 @@ export class Reads {
     this.#context.countForTenant = options.countForTenant;
     this.#context.polls = options.polls;
     this.#calls = new HeldCalls(scripting, stopwatchOf(options.clock));
-    this.noops = new Noops(options.ops, options.metadata.source, options);
+    this.noops = new Noops(options.ops, options.metadata.sources, options);
     this.shortReads = new ShortReads(options.ops, tenants);
     this.#cold = new ColdReads(options);
     this.#waitingReads = new WaitingReads({

@@ -12,7 +12,7 @@ import { digestReply } from "../cluster/digest.ts";
 import type { BatchCommand, Origin, Run, Segment } from "../entries/batch.ts";
 import { withoutWrappers } from "../entries/run_as.ts";
 import { NO_LEADER_IN_TIME, WITHDRAWN } from "../errors.ts";
-import { resolveLogged } from "../logged_commands.ts";
+import { isReplicationStep, resolveLogged } from "../logged_commands.ts";
 import type { Metadata } from "../metadata.ts";
 import { CallTimer } from "../metrics/metrics.ts";
 import { PopCommands } from "../features/pops/pop_commands.ts";
@@ -48,6 +48,8 @@ export interface CommandRunnerOptions extends MachineParts {
 
 /** Applies one command of an entry, and answers its client if that is on this node. */
 export class CommandRunner {
+  /** The command that runs now, unless its duration is reported with a reply on this node. */
+  untimed: DataCommand | undefined;
   readonly #parts: CommandRunnerOptions;
   /** The state of the shards that the tenants' limits were last checked for. */
   #shardState: RedisOperations["shards"]["state"] | undefined;
@@ -93,7 +95,9 @@ export class CommandRunner {
 
     // A command from a proxy has a ticket, by which its proxy session rejects duplicates.
     const { ticket } = logged;
-    const proxySession = ticket && proxySessions.admit(ticket, logged.db);
+    // A redirected command must not count as run, because the session may follow it to its shard.
+    const proxySession = ticket &&
+      (refusals.redirection(logged) ?? proxySessions.admit(ticket, logged.db));
     if (proxySession instanceof ErrorReply) return pending && this.#giveUp(pending, proxySession);
     const failure = refusals.beforeRun(logged, earlierFailure);
     const isForClient = failure === undefined && !steps.mustRunWithoutClient(progress);
@@ -146,6 +150,7 @@ export class CommandRunner {
     const { metadata, context, local, steps, limit } = this.#parts;
     const isWrite = command.path === "write";
     const session = client?.session;
+    this.untimed = client === undefined || client.isAbandoned ? command : undefined;
     const calls = session && metadata.scripting.outlets.calls;
     if (session !== undefined) {
       local.ownMessages?.begin(session);
@@ -154,7 +159,11 @@ export class CommandRunner {
     }
     context.beginCommand(logged.db, /* isLocal */ !isWrite, session, calls);
     steps.begin(progress, client);
-    if (isWrite) limit.begin(logged.argv, context.tenant);
+    if (!isWrite) return;
+    const { tenant, ops } = context;
+    const isExempt = tenant.traits.isMetered && isReplicationStep(logged.argv);
+    limit.begin(logged.argv, isExempt ? undefined : tenant);
+    if (!command.isStep) ops.shards.noteWrite(ops.applied.index + 1, context.tenantId);
   }
 
   #run(command: DataCommand, argv: readonly Bytes[]): Reply {
@@ -178,10 +187,11 @@ export class CommandRunner {
     client: Pending | undefined,
   ): Reply | undefined {
     if (command.path === "read") return this.#readBlocking(client!, command);
-    const { metadata, steps, refusals, waiting, local: { blocking } } = this.#parts;
+    const { metadata, context, steps, refusals, waiting, local: { blocking } } = this.#parts;
     const { touchCount } = metadata.changes.recorder;
     let reply: Reply | Waiting;
     try {
+      context.countReadKeys(command, withoutWrappers(logged.argv));
       reply = waiting.run(command, origin, logged);
     } catch (error) {
       reply = refusals.refuseOrRethrow(error, logged.argv, touchCount);
@@ -218,7 +228,7 @@ export class CommandRunner {
   ): void {
     const { ops, metadata, local, wakeups } = this.#parts;
     local.onCommandApplied(session);
-    wakeups.endRefused(progress, argv[0]);
+    wakeups.endRefused(progress, argv);
     // A slot move adds keys without any command of their tenants, so recheck the tenants' limits.
     if (argv[0] === SHARD_NAME && this.#shardState !== ops.shards.state) {
       this.#shardState = ops.shards.state;

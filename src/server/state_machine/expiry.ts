@@ -25,8 +25,7 @@ export function deleteExpired(
 ): ExpiredCounts {
   const { ops } = context;
   const throughMs = expiredThroughMs(context.version, context.logTimeMs);
-  // A replica does not expire keys, because its source sends the deletions.
-  if (context.isReplica || limit === 0) return { keys: 0, fields: 0 };
+  if (limit === 0) return { keys: 0, fields: 0 };
   let keys = 0;
   let fields = 0;
   let deletionsLeft = limit;
@@ -49,7 +48,7 @@ export function deleteExpired(
     } else if (!context.hasExpired(record.expireAtMs)) {
       // The wall clock was set back, so the key's absolute expiry time has not come yet.
       ops.setExpiry(db, key, context.rebaseExpiry(record.expireAtMs));
-      context.effects?.replace(db, key, []);
+      context.tenantEffects?.of(db)?.replace(db, key, []);
       deletionsLeft--;
     } else {
       deleteExpiredKey(context, recorder, db, key);
@@ -80,7 +79,7 @@ export function deleteExpiredBeforeWrite(
     if (record === undefined) continue;
     if (context.hasExpired(record.expireAtMs)) {
       deleteExpiredKey(context, recorder, db, key);
-      context.effects?.replace(db, key, [["DEL", key]]);
+      context.tenantEffects?.of(db)?.replace(db, key, [["DEL", key]]);
       keys++;
     } else if (fieldsLeft > 0 && (record.nextExpiryMs ?? NO_EXPIRY) < logTimeMs) {
       // Commands ignore the expired fields that remain.
@@ -128,7 +127,7 @@ function deleteExpiredFields(
     names.push(name);
   }
   const deleted = names.length;
-  context.effects?.replace(db, key, deleted === 0 ? [] : [["HDEL", key, ...names]]);
+  context.tenantEffects?.of(db)?.replace(db, key, deleted === 0 ? [] : [["HDEL", key, ...names]]);
   context.notifyFields("hexpired", key, names, db);
   if (hash.size === 0) context.notify("generic", "del", key, db);
   return { seen: due.length, deleted, bytes: due.reduce((sum, name) => sum + name.length, 0) };

@@ -6,7 +6,7 @@ import type { Notifications } from "../features/pubsub/notifications.ts";
 import type { Session } from "../clients/session.ts";
 import type { LocalPops } from "../features/pops/pop_commands.ts";
 import type { GroupClients } from "../group_clients.ts";
-import type { Effects } from "../features/replication/effects.ts";
+import type { StreamEffects } from "../features/replication/stream_effects.ts";
 import type { Writes } from "../writes/writes.ts";
 
 /**
@@ -20,8 +20,8 @@ export interface LocalReplies extends Pick<GroupClients, "reply">, Pick<Writes, 
   readonly pops: LocalPops;
   readonly notifications: Notifications;
   readonly ownMessages?: OwnMessages;
-  /** Makes the stream for replicas that speak Redis's protocol. */
-  readonly effects?: Effects;
+  /** Makes the streams for replicas that speak Redis's protocol. */
+  readonly effects?: StreamEffects;
   /** Milliseconds of a monotonic clock. */
   monotonicMs(): number;
   /**

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { Moved } from "../../commands/sharding/rules.ts";
 import { TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import { onlyFrees } from "../../commands/tenants/metered.ts";
 import { ErrorReply } from "../../resp/reply.ts";
@@ -7,7 +8,7 @@ import { tenantOf } from "../../storage/databases.ts";
 import { traitsOfDatabase } from "../../storage/tenant_traits.ts";
 import { resolveWaiting } from "../features/blocked_clients/waiting_commands.ts";
 import type { BatchCommand } from "../entries/batch.ts";
-import { resolveLogged } from "../logged_commands.ts";
+import { isReplicationStep, resolveLogged } from "../logged_commands.ts";
 import { shardRefusal } from "../features/shards/request_route.ts";
 import type { MachineParts } from "./command_runner.ts";
 
@@ -19,18 +20,25 @@ export class Refusals {
     this.#parts = parts;
   }
 
+  /** MOVED, if the command belongs to another shard. */
+  redirection(logged: BatchCommand): Moved | undefined {
+    const { ops, context } = this.#parts;
+    const refusal = shardRefusal(ops.shards, logged);
+    return refusal instanceof Moved && context.version >= SINCE.wholeTenants ? refusal : undefined;
+  }
+
   /** The error for a command that must not run. `failure`: the error from an earlier attempt. */
   beforeRun(logged: BatchCommand, failure: ErrorReply | undefined): ErrorReply | undefined {
     const { ops, metadata, pops } = this.#parts;
     if (traitsOfDatabase(logged.db).isMetered) failure = this.#failureInTenant(logged, failure);
-    failure ??= shardRefusal(ops.shards, logged.argv);
+    failure ??= shardRefusal(ops.shards, logged);
     if (!metadata.held.isEmpty) failure ??= pops.refusal(logged);
     return failure;
   }
 
   /**
    * Like `beforeRun`, for a metered tenant: refuses a write if the tenant was removed, or has used
-   * up its work limit. Commands that only free data are exempt from the limit.
+   * up its work limit. Replication, and commands that only free data, are exempt from the limit.
    */
   #failureInTenant(
     { db, argv }: BatchCommand,
@@ -46,7 +54,7 @@ export class Refusals {
     const isWrite = !(command instanceof ErrorReply) && command.path === "write";
     if (!isWrite || resolveWaiting(argv[0]) !== undefined) return failure;
     const isFreeing = context.version >= SINCE.calibratedWork && onlyFrees(command);
-    if (isFreeing && tenant.exists) return failure;
+    if ((isFreeing || isReplicationStep(argv)) && tenant.exists) return failure;
     // A write that failed in an earlier attempt costs the tenant its whole work limit.
     if (tenant.exists && failure !== undefined) limit.tenants.charge(tenant);
     return refusal;

@@ -25,6 +25,7 @@ import { prefetchKeys } from "../entries/key_prefetch.ts";
 import { withoutWrappers } from "../entries/run_as.ts";
 import type { Metadata } from "../metadata.ts";
 import { CallTimer } from "../metrics/metrics.ts";
+import type { UntimedCommand } from "../metrics/stalls.ts";
 import { PopCommands, type PopCounts } from "../features/pops/pop_commands.ts";
 import { Pieces } from "../writes/pieces.ts";
 import { type EntryApplier, Undo, type UndoOptions } from "../writes/undo.ts";
@@ -80,6 +81,8 @@ export class StateMachine implements EntryApplier {
   readonly #commands: CommandRunner;
   /** The progress of the entry that is being applied, or was applied last. */
   #progress = progressOf(NOTHING_APPLIED, NOTHING_APPLIED);
+  /** The node from which the segment came that is being applied, or was applied last. */
+  #segmentNode = 0;
   /** Keys that expiry has deleted since the start. */
   expiredKeys = 0;
   /** Fields of hashes that expiry has deleted since the start. */
@@ -239,8 +242,7 @@ export class StateMachine implements EntryApplier {
     const context = this.#context;
     state.digest = crc32(data, state.digest);
     context.beginEntry(state);
-    context.isReplica = this.#metadata.source.isFollowing;
-    context.effects = this.#local.effects?.beginEntry(state.version, context.memoryBytes);
+    context.tenantEffects = this.#local.effects?.beginEntry(state.version, context.memoryBytes);
     context.entryPrng = new Prng(batch.seed);
   }
 
@@ -292,6 +294,7 @@ export class StateMachine implements EntryApplier {
    * full, which means that its commands have used up its memory allowance.
    */
   #applySegment(progress: EntryProgress, segment: Segment): void {
+    this.#segmentNode = segment.node;
     const { origins } = progress.state;
     const { node, incarnation, firstSequence, commands } = segment;
     const lastOrigin = origins.find((origin) => origin.node === node);
@@ -310,6 +313,7 @@ export class StateMachine implements EntryApplier {
       prefetchKeys(this.#ops, commands, at);
       this.#commands.apply(progress, segment, at, isOwn);
     }
+    this.#commands.untimed = undefined;
     if (at < commands.length && !this.replay.isActive) this.#local.onDeferred?.(isOwn);
     const updated = origins.filter((origin) => origin !== lastOrigin);
     updated.push({ node, incarnation, sequence: firstSequence + at - 1 });
@@ -362,6 +366,13 @@ export class StateMachine implements EntryApplier {
   /** Log time of the entry applied last, to the microsecond. */
   get exactTimeMs(): number {
     return this.#context.exactNowMs;
+  }
+
+  /** The running command, if no reply reports its duration. Read it from the work listener. */
+  get untimedCommand(): UntimedCommand | undefined {
+    const name = this.#commands.untimed?.name;
+    if (name === undefined) return undefined;
+    return { ...this.position, name, tenant: this.#context.tenantId, node: this.#segmentNode };
   }
 
   /** The log position of the command applied last. Also valid while its reply is delivered. */

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { RunGuarded, Waiters } from "../features/blocked_clients/waiters.ts";
 import {
   NO_LONGER_MASTER,
@@ -8,6 +9,7 @@ import {
 } from "../features/blocked_clients/waiting_commands.ts";
 import { digestReply } from "../cluster/digest.ts";
 import type { Run } from "../entries/batch.ts";
+import { isFollowStep } from "../features/replication/source_command.ts";
 import { shardRefusal } from "../features/shards/request_route.ts";
 import { SHARD_NAME } from "../features/shards/shard_command.ts";
 import { Undo } from "../writes/undo.ts";
@@ -36,7 +38,7 @@ export class Wakeups {
    */
   serve(progress: EntryProgress, cause?: Run): void {
     const { context, local, waiters } = this.#parts;
-    context.effects?.endCommand(context);
+    context.tenantEffects?.endCommand(context);
     local.notifications.beginChangesOf(undefined);
     if (waiters.hasReady) this.#serveWrites(progress, cause);
     this.serveReads();
@@ -50,7 +52,7 @@ export class Wakeups {
       (tryServe) => this.#attempt(progress, tryServe),
       (reply) => this.#addToDigest(progress, reply),
     );
-    context.effects?.endCommand(context);
+    context.tenantEffects?.endCommand(context);
     metadata.changes.recorder.endCommand("waiting");
   }
 
@@ -84,23 +86,28 @@ export class Wakeups {
   };
 
   /**
-   * Call after the command `name`. Fails all blocked commands if the cluster has become a replica,
-   * and those whose keys this shard no longer serves.
+   * Call after a command. Fails the blocked commands of a tenant that has become a replica, and
+   * those whose keys this shard no longer serves.
    */
-  endRefused(progress: EntryProgress, name: Bytes): void {
-    const { context, waiters, ops: { shards } } = this.#parts;
-    if (context.isReplica && waiters.size > 0) this.#endAll(progress);
+  endRefused(progress: EntryProgress, argv: readonly Bytes[]): void {
+    const { context, ops: { shards } } = this.#parts;
+    const name = argv[0];
+    if (context.isReplica && (name === REWAIT_NAME || isFollowStep(argv))) {
+      this.#endAllOf(progress, context.tenantId);
+    }
     if (shards.isSharded && (name === SHARD_NAME || name === REWAIT_NAME)) this.#endMoved(progress);
   }
 
-  #endAll(progress: EntryProgress): void {
-    const { waiting } = this.#parts;
-    waiting.end(() => NO_LONGER_MASTER, (reply) => this.#addToDigest(progress, reply));
+  #endAllOf(progress: EntryProgress, tenant: TenantId): void {
+    this.#parts.waiting.end(
+      ({ db }) => tenantOf(db) === tenant ? NO_LONGER_MASTER : undefined,
+      (reply) => this.#addToDigest(progress, reply),
+    );
   }
 
   #endMoved(progress: EntryProgress): void {
     this.#parts.waiting.end(
-      (waiter) => shardRefusal(this.#parts.ops.shards, waiter.argv),
+      (waiter) => shardRefusal(this.#parts.ops.shards, waiter),
       (reply) => this.#addToDigest(progress, reply),
     );
   }

@@ -22,7 +22,11 @@ export const RETIME: DataCommand = {
   refusedOnReplica: false,
   run(context, [, db, ...keys]) {
     let bytesLeft = byteLimitAt(context.version, context.memoryBytes / 2);
-    for (const key of keys) bytesLeft -= retime(context, Number(db), key, bytesLeft);
+    for (const key of keys) {
+      bytesLeft -= retime(context, Number(db), key, bytesLeft);
+      // Replicas get nothing, because the wall-clock time of the expiries has not changed.
+      context.tenantEffects?.of(Number(db))?.replace(Number(db), key, []);
+    }
     return keys.length;
   },
 };

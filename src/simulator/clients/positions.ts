@@ -1,6 +1,7 @@
 import type { Prng } from "../../base/prng.ts";
 import { ChangeStream } from "../../listeners/event_streams/change_stream.ts";
 import { type Change, ChangeFeed } from "../../server/features/monitoring/change_feed.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { SimNode } from "../nodes/node.ts";
 import { MetadataOracle } from "../oracle/metadata.ts";
 import type { Timeline } from "../oracle/timelines.ts";
@@ -17,7 +18,7 @@ interface IssuedPosition {
 /** A client returns with one of this many latest positions. */
 const RECENT_POSITIONS = 30;
 /** All keys of databases 0 and 1, which the reference models. */
-const ALL_KEYS = { prefix: "", sees: (db: number) => db < 2 };
+const ALL_KEYS = { tenant: DEFAULT_TENANT, prefix: "", sees: (db: number) => db < 2 };
 
 /** Clients that keep positions, and come back with them to any node: to the feed, or to wait. */
 export class PositionClients {

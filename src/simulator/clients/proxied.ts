@@ -27,15 +27,34 @@ const THINK_MS_MAX = 150;
 const LATE_MS_MAX = 500;
 /** Small enough that long replies wait for flow control. */
 const BUFFER_BYTES = 64 * 1024;
+const FRONT = { host: "proxy", port: 1, isShardPort: false, isSecure: false };
+
+/** What clients behind a proxy need of their simulation. */
+export interface ProxyWorld extends Pick<World, "scheduler" | "nextSessionId"> {
+  readonly oracle: Pick<World["oracle"], "violate">;
+  readonly proxyDistancesMs?: World["proxyDistancesMs"];
+}
+
+type ProxiedMachine = Pick<SimNode, "process" | "server" | "core" | "storage" | "name">;
+
+export interface SimProxyOptions {
+  readonly bufferBytes?: number;
+  /** The nodes that the operator names; by default, all. */
+  readonly given?: readonly ProxiedMachine[];
+  /** The password of the clients' tenant. */
+  readonly password?: string;
+}
 
 /** The real proxy and the nodes' real sessions for it, on simulated connections. */
 export class SimProxy {
   readonly core: ProxyCore;
   /** The number of exchanges that each client has completed. */
   readonly progress: number[] = [];
-  readonly #world: World;
+  readonly #world: ProxyWorld;
   readonly #random: Prng;
-  readonly #nodes: readonly SimNode[];
+  readonly #nodes: readonly ProxiedMachine[];
+  /** The request that each client sends first. Its reply is skipped. */
+  readonly #login: readonly string[][];
   readonly #listener = { limits: new Limits(new ConfigStore()), scheduler: new OutputScheduler() };
   readonly #clients: SimStream[] = [];
   /** The proxy's ends of the connections that carry a client. */
@@ -44,15 +63,18 @@ export class SimProxy {
   #isClosingClients = false;
 
   constructor(
-    world: World,
+    world: ProxyWorld,
     random: Prng,
-    nodes: readonly SimNode[],
-    bufferBytes: number = BUFFER_BYTES,
+    nodes: readonly ProxiedMachine[],
+    { bufferBytes = BUFFER_BYTES, given = nodes, password }: SimProxyOptions = {},
   ) {
     const { scheduler } = world;
     this.#world = world;
     this.#random = random;
     this.#nodes = nodes;
+    this.#login = password === undefined
+      ? []
+      : [["CLIENT", "REPLY", "SKIP"], ["AUTH", "default", password]];
     this.core = new ProxyCore({
       clock: {
         monotonicMs: () => scheduler.nowMs,
@@ -70,7 +92,7 @@ export class SimProxy {
       bufferBytes,
       route: random.next() < 0.5 ? "leader" : "nearest",
     });
-    this.core.nodes.setGiven(nodes.map(({ name }) => ({ host: name, port: 1 })));
+    this.core.nodes.setGiven(given.map(({ name }) => ({ host: name, port: 1 })));
   }
 
   /** Adds a client for which any error, unexpected reply or disconnection is a violation. */
@@ -121,7 +143,8 @@ export class SimProxy {
   open(): SimStream {
     const socket = SimStream.open(this.#world.scheduler, this.#random);
     this.#clients.push(socket);
-    this.core.accept(socket.peer, { protocol: "resp" });
+    this.core.accept(socket.peer, { protocol: "resp", front: FRONT });
+    if (this.#login.length > 0) socket.write(this.#login.map(encodeRequest).join(""));
     return socket;
   }
 
@@ -191,9 +214,9 @@ export class SimProxy {
     for (const socket of this.#clients) socket.destroy();
   }
 
-  #connect({ process, server, core, storage, name }: SimNode): SimStream {
+  #connect({ process, server, core, storage, name }: ProxiedMachine): SimStream {
     const proxyEnd = SimStream.open(this.#world.scheduler, this.#random, server && process);
-    proxyEnd.distanceMs = proxyEnd.peer.distanceMs = this.#world.proxyDistancesMs.get(name) ?? 0;
+    proxyEnd.distanceMs = proxyEnd.peer.distanceMs = this.#world.proxyDistancesMs?.get(name) ?? 0;
     if (server === undefined) {
       proxyEnd.peer.destroy();
       return proxyEnd;

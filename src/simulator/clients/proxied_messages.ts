@@ -3,7 +3,7 @@ import type { Prng } from "../../base/prng.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
 import { ReplyDecoder } from "../../resp/reply_decoder.ts";
 import type { SimStream } from "../nodes/stream.ts";
-import type { World } from "../world.ts";
+import type { ProxyWorld } from "./proxied.ts";
 
 const CHANNEL = "proxied";
 const THINK_MS_MAX = 300;
@@ -16,7 +16,7 @@ const INVARIANT = "behind a proxy, each message arrives once";
  */
 export class ProxiedMessages {
   mayClose: () => boolean = () => false;
-  readonly #world: World;
+  readonly #world: ProxyWorld;
   readonly #random: Prng;
   readonly #open: () => SimStream;
   #publisher: SimStream | undefined;
@@ -29,7 +29,7 @@ export class ProxiedMessages {
   #isStopped = false;
 
   /** `open` connects a client to the proxy. */
-  constructor(world: World, random: Prng, open: () => SimStream) {
+  constructor(world: ProxyWorld, random: Prng, open: () => SimStream) {
     this.#world = world;
     this.#random = random;
     this.#open = open;

@@ -10,7 +10,7 @@ export interface LeaderInvariantsOptions extends InvariantOptions {
 /** A leader without a quorum must step down within this many election timeouts, with a margin. */
 const QUORUM_TIMEOUTS = 3;
 
-/** A transfer may take this many round trips to the farthest voter (docs/cluster.md). */
+/** A transfer may take this many round trips to the farthest voter (docs/internals/failures.md). */
 const TRANSFER_ROUND_TRIPS = 5;
 
 /** A lease ends after this share of its timeout, which allows for the drift of clocks. */

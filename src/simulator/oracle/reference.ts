@@ -77,6 +77,8 @@ export class Reference {
   readonly pops: ReferencePops;
   /** The outcomes of pops that were undone although their client may get the reply. */
   readonly #undonePops = new Map<string, Outcome[]>();
+  /** The names of blocking commands whose element was put back with `at-least-once`. */
+  readonly #undoneWaits = new Set<string>();
   readonly #versions = new Map<string, Version[]>();
   /** By "db/key": the time at which it expires. */
   readonly #expiring = new Map<string, number>();
@@ -325,6 +327,8 @@ export class Reference {
         this.#putBack(this.pops.drop((held) => isDroppedBy(argv.slice(1), held)));
       }
       if (argv[0] !== "\0rewait") return;
+      // The node has withheld the reply, and its client stays blocked (protocol.md, P4).
+      if (this.#undoneWaits.delete(waitName(argv))) this.outcomes.delete(waitName(argv));
       const [, _position, _sequence, keyCount, ...rest] = argv;
       for (const key of rest.slice(0, Number(keyCount))) this.#serveWaiters(db, key);
       return;
@@ -384,8 +388,9 @@ export class Reference {
     const outcome = this.outcomes.get(token);
     this.outcomes.delete(token);
     this.#blockedPops.delete(element);
-    if (!isAtLeastOnce) this.outcomes.delete(name!);
-    else if (outcome !== undefined) getOrCreate(this.#undonePops, token, () => []).push(outcome);
+    if (!isAtLeastOnce) return void this.outcomes.delete(name!);
+    if (name !== undefined) this.#undoneWaits.add(name);
+    if (outcome !== undefined) getOrCreate(this.#undonePops, token, () => []).push(outcome);
   }
 
   /**

@@ -1,11 +1,4 @@
-import {
-  countSlots,
-  keySlot,
-  overlap,
-  rangesOf,
-  slotMask,
-  type SlotRange,
-} from "../../base/slots.ts";
+import { countSlots, merged, overlap, type SlotRange } from "../../base/slots.ts";
 import { isInternal } from "../../storage/databases.ts";
 import {
   hasEnded,
@@ -14,6 +7,7 @@ import {
   type ShardState,
   slotsOf,
 } from "../../storage/metadata/shard_state.ts";
+import { allSlots } from "../../base/placement.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { ShardMachine } from "./shard_machine.ts";
 import type { ShardWorld } from "./shard_world.ts";
@@ -60,7 +54,10 @@ export class ShardInvariants {
     const released = states.flatMap(({ moves }) => moves)
       .flatMap(({ phase, slots }) => phase === "released" ? slots : []);
     if (countSlots(owned) > countDistinct(owned)) return "a slot has two owners";
-    return slotMask([...owned, ...released]).includes(0) ? "a slot has no owner" : undefined;
+    const all = states.map(({ roster }) => allSlots(roster.placement));
+    return countDistinct([...owned, ...released]) < countDistinct(all)
+      ? "a slot has no owner"
+      : undefined;
   }
 
   /** Checks a machine on which something has happened. */
@@ -77,8 +74,8 @@ export class ShardInvariants {
     const before = this.latest.get(machine.shardId);
     if (before !== undefined && index <= before.index) return;
     this.latest.set(machine.shardId, { index, state });
-    for (const { keys } of group.waiters.all()) {
-      if (group.ops.shards.owns(keySlot(keys[0]))) continue;
+    for (const { db, keys } of group.waiters.all()) {
+      if (group.ops.shards.ownsKey(db, keys[0])) continue;
       world.violate("a client is blocked only where its keys are", `${machine.name}: ${keys}`);
     }
     if (state === before?.state) return;
@@ -132,7 +129,7 @@ export class ShardInvariants {
     if (ops.shards.state.hidden.some(({ isUncounted }) => isUncounted)) return;
     for (const db of ops.databases().filter((db) => !isInternal(db))) {
       const stored = ops.raw.page(db, { before: Infinity, count: 1e6, gapsMax: Infinity }).found;
-      const own = stored.filter(({ key }) => ops.shards.owns(keySlot(key)));
+      const own = stored.filter(({ key }) => ops.shards.ownsKey(db, key));
       const expiring = own.filter(({ expireAtMs }) => expireAtMs !== NO_EXPIRY);
       const found = [ops.size(db), [...ops.keys(db)].length, ops.sizeWithExpiry(db)].join();
       const expected = [own.length, own.length, expiring.length].join();
@@ -169,7 +166,7 @@ export class ShardInvariants {
 
 /** The number of slots in ranges that may overlap. */
 function countDistinct(ranges: readonly SlotRange[]): number {
-  return countSlots(rangesOf(slotMask(ranges)));
+  return countSlots(merged(ranges));
 }
 
 /** The phases of the latest move and of the hidden slots, which change at each step of a move. */

@@ -1,3 +1,4 @@
+import { DEFAULT_TENANT, tenantOf } from "../../storage/databases.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -63,11 +64,14 @@ export class ShardClient {
   /** The single store without shards. It keeps this client's keys in its database 0. */
   readonly #store: SqlRedisOperations;
   readonly #reference: DataContext;
-  /** By hash tag: the shard that is believed to own it. The tag "" addresses a flush. */
-  readonly #owners = new Map<Bytes, readonly ShardMachine[]>();
+  /** By database and hash tag: the shard that is believed to own it. The tag "" is for a flush. */
+  readonly #owners = new Map<string, readonly ShardMachine[]>();
   /** By the command that reads a TTL: when that TTL was set. */
   readonly #ttlSetAtMs = new Map<string, number>();
   #lastId = 0;
+  /** What the latest function and the latest script return. */
+  #definedResult = 0;
+  #scriptHash: Bytes | undefined;
 
   constructor(world: ShardWorld, options: ShardClientOptions) {
     this.#world = world;
@@ -93,6 +97,7 @@ export class ShardClient {
     if (draw < 0.2) return this.#useCounter(tag, draw < 0.1 ? "read" : "increment");
     if (draw < 0.3) return this.#sendUnchecked(tag);
     if (draw < 0.33 && !this.#options.flushes) return this.#setOrCheckTtl(tag);
+    if (draw < 0.45 && this.#isWhole) return this.#useWholeRedis(tag);
     const type = world.random.pick([..."sshhlzxxj"]);
     const key = `{${tag}}${type === "s" ? world.random.below(12) : 0}${type}`;
     await this.#compare(
@@ -100,6 +105,40 @@ export class ShardClient {
       key,
       draw < 0.5 ? world.random.pick(READS[type]) : this.#drawWrite(type, key),
     );
+  }
+
+  get #isWhole(): boolean {
+    return tenantOf(this.#options.db) !== DEFAULT_TENANT;
+  }
+
+  /** What only a whole tenant has: commands on several slots, and definitions that move with it. */
+  async #useWholeRedis(tag: Bytes): Promise<void> {
+    const { random } = this.#world;
+    const draw = random.next();
+    if (draw < 0.3) {
+      const other = `{${random.pick(TAGS)}}0s`;
+      return this.#compare(
+        tag,
+        `{${tag}}1s`,
+        random.pick([`MGET $ ${other}`, `COPY $ ${other} REPLACE`]),
+      );
+    }
+    if (draw > 0.6) return this.#checkDefinitions();
+    const { db } = this.#options;
+    const result = this.#definedResult = ++this.#lastId;
+    const library = `#!lua name=l\nredis.register_function('f', function() return ${result} end)`;
+    await this.#request(tag, db, ["FUNCTION", "LOAD", "REPLACE", library]);
+    this.#scriptHash = String(await this.#request(tag, db, ["SCRIPT", "LOAD", `return ${result}`]));
+  }
+
+  async #checkDefinitions(): Promise<void> {
+    if (this.#scriptHash === undefined) return;
+    for (const call of [["FCALL", "f", "0"], ["EVALSHA", this.#scriptHash, "0"]]) {
+      const reply = await this.#request(TAGS[0], this.#options.db, call);
+      if (reply === this.#definedResult) continue;
+      const detail = `${call[0]}: ${JSON.stringify(reply)}, not ${this.#definedResult}`;
+      this.#world.violate("functions and scripts move with their tenant", detail);
+    }
   }
 
   /** A write to a string, hash, list, zset, stream (x) or JSON key. "$" stands for the key. */
@@ -173,7 +212,7 @@ export class ShardClient {
       `BLPOP ${key}l 0.5`,
       ...(tag === DEFECT_KEY ? [`MSET {${tag}}0s undone ${DEFECT_KEY} v`] : []),
     ]);
-    const reply = this.#machineFor(tag).send(this.#options.db, line.split(" "));
+    const reply = this.#machineFor(this.#options.db, tag).send(this.#options.db, line.split(" "));
     if (!line.startsWith("BLPOP")) await reply;
   }
 
@@ -207,7 +246,7 @@ export class ShardClient {
   async #flush(shard: ShardId): Promise<void> {
     const { db, groups } = this.#options;
     const keys = [...this.#store.keys(0)];
-    this.#owners.set("", groups.find(([{ shardId }]) => shardId === shard)!);
+    this.#owners.set(`${db} `, groups.find(([{ shardId }]) => shardId === shard)!);
     const deletedByTag = await this.#request("", db, ["EVAL", FLUSH_SCRIPT, "0", ...TAGS]);
     if (!Array.isArray(deletedByTag)) return;
     this.#world.count("flushes");
@@ -227,12 +266,15 @@ export class ShardClient {
     await this.#readKeys([...this.#store.keys(0)]);
     for (const read of this.#ttlSetAtMs.keys()) await this.#checkTtl(read);
     for (const tag of TAGS) await this.#useCounter(tag, "read");
+    await this.#checkDefinitions();
   }
 
   /** Usually a machine of the owner, and sometimes of any shard, as with an outdated slot table. */
-  #machineFor(tag: Bytes): ShardMachine {
+  #machineFor(db: number, tag: Bytes): ShardMachine {
     const world = this.#world;
-    const known = tag !== "" && world.random.next() < 0.1 ? undefined : this.#owners.get(tag);
+    const known = tag !== "" && world.random.next() < 0.1
+      ? undefined
+      : this.#owners.get(`${db} ${tag}`);
     return world.random.pick(known ?? world.random.pick(this.#options.groups));
   }
 
@@ -246,11 +288,11 @@ export class ShardClient {
     const command = [...idempotentPrefix, ...argv];
     const commands = world.random.next() < 0.2 ? [["MULTI"], command, ["EXEC"]] : [command];
     for (;; await world.sleep(1 + world.random.below(30))) {
-      const reply = await this.#machineFor(tag).send(db, ...commands);
+      const reply = await this.#machineFor(db, tag).send(db, ...commands);
       const error = reply instanceof ErrorReply ? reply.text : "";
       const [, shard] = /^MOVED \d+ s(\d+)n/.exec(error) ?? [];
       if (shard !== undefined) {
-        this.#owners.set(tag, world.groups[Number(shard)]);
+        this.#owners.set(`${db} ${tag}`, world.groups[Number(shard)]);
         world.count("redirections");
         continue;
       }

@@ -1,3 +1,5 @@
+import { sessionView } from "../nodes/session_view.ts";
+import type { Server } from "../../server/server.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { sleep } from "../../base/clock.ts";
 import type { Entropy } from "../../base/entropy.ts";
@@ -42,6 +44,7 @@ export class ShardMachine {
   process: Process | undefined;
   /** Undefined unless it serves. */
   core: NodeCore | undefined;
+  storage: NodeStorage | undefined;
   readonly #world: ShardWorld;
   readonly #options: ShardMachineOptions;
   readonly #machine: MemoryMachine;
@@ -61,6 +64,11 @@ export class ShardMachine {
     const die = (isPowerLost: boolean) => this.crash(isPowerLost);
     const { realDriver } = world;
     this.#machine = new MemoryMachine({ host: this.name, realDriver, random, entropy, die });
+  }
+
+  /** Like a real node, it listens after the replay of its log. */
+  get server(): Server | undefined {
+    return this.core?.group?.isReplaying === false ? this.core.server : undefined;
   }
 
   start(): void {
@@ -84,7 +92,7 @@ export class ShardMachine {
     this.#world.note(`${this.name} ${isPowerLost ? "loses power" : "is killed"}`);
     this.process.die(isPowerLost);
     this.#machine.onCrash(isPowerLost);
-    this.core = undefined;
+    this.core = this.storage = undefined;
     for (const resolve of this.#unanswered) resolve(NO_ANSWER);
     this.#unanswered.clear();
   }
@@ -177,8 +185,9 @@ export class ShardMachine {
     await core.cluster.listen();
     core.cluster.clientPorts.setOwnPorts({ port: PEER_PORT + 1, tlsPort: 0 });
     const config = new ConfigStore();
-    core.run({ config, limits: new Limits(config), view: () => ({} as NodeView) });
+    core.run({ config, limits: new Limits(config), view: (loop) => sessionView(loop) as NodeView });
     this.core = core;
+    this.storage = storage;
     this.#disturbRequests(core, process);
   }
 

@@ -1,3 +1,6 @@
+import { moveBehindProxy, PROXIED_TENANT } from "./proxied_tenant.ts";
+import { hashPassword } from "../../storage/metadata/users.ts";
+import { ALL_WHOLE, blockOf, BLOCKS, isSpreadBlock, slotsOfBlock } from "../../base/placement.ts";
 import { countSlots, hasSlot, keySlot, type SlotRange, SLOTS } from "../../base/slots.ts";
 import type { NodeCore } from "../../node/core.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
@@ -19,6 +22,17 @@ import { ShardWorld } from "./shard_world.ts";
 
 const SETTLE_MS = 120_000;
 const IDLE_MS = 5000;
+const FAULTS = [
+  "kill",
+  "power loss",
+  "power loss of a shard",
+  "pause",
+  "isolation",
+  "shard cut off",
+];
+const CRASH = /kill|power/;
+/** The tenant of a direct client. It is never spread. */
+const WHOLE_TENANT = 1;
 
 /** Runs one seed of a sharded cluster to its end. */
 export async function simulateShards(
@@ -75,7 +89,7 @@ class ShardSimulation {
     const counters = new Map(
       TAGS.map((tag) => [tag, { sent: 0, seen: 0, results: new Set<number>() }]),
     );
-    this.#clients = [0, 1, 2, databaseId(1, 0)].map((db) =>
+    this.#clients = [0, 1, 2, databaseId(WHOLE_TENANT, 0)].map((db) =>
       new ShardClient(world, {
         name: `c${db}`,
         db,
@@ -118,8 +132,10 @@ class ShardSimulation {
       () => Promise.all(this.#clients.map((client) => client.readAll())),
     );
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
+    await this.#inTime("clients of a proxy follow their tenant", () => this.#moveBehindProxy());
     // The recoveries crash whole shards right after a write.
     world.usesMemoryDurability = false;
+    await this.#inTime("a tenant is spread", () => this.#spreadDefault());
     await this.#measureIdleAndPublish();
     const recoveries = new Recoveries(world, this.invariants, () => this.#settle());
     await this.#inTime("a shard returns to its address", () => recoveries.foreignCluster());
@@ -188,18 +204,37 @@ class ShardSimulation {
   async #grow(): Promise<void> {
     const world = this.#world;
     const [first] = world.groups;
-    while (!first.some(({ core }) => core?.tenants?.table.size)) {
-      await world.sleep(100);
-      await this.#ask(
-        first,
-        "tenant changed",
-        ({ tenants }) => tenants!.change(["add", "app", "0"]),
-      );
+    for (const [at, name] of ["app", PROXIED_TENANT.name].entries()) {
+      const hash = at === 0 ? "0" : hashPassword(PROXIED_TENANT.password);
+      while (!first.some(({ core }) => core?.tenants?.table.find(name))) {
+        await world.sleep(100);
+        await this.#ask(
+          first,
+          "tenant changed",
+          ({ tenants }) => tenants!.change(["add", name, hash]),
+        );
+      }
     }
     for (let left = 40; left > 0; left--) {
       await Promise.all(this.#clients.map((client) => client.step()));
     }
     await this.#addAllShards();
+    // In the other seeds, the operator spreads it later, while its clients work.
+    if (world.random.next() < 0.7) await this.#spreadDefault();
+  }
+
+  async #spreadDefault(): Promise<void> {
+    const isWhole = (group: ShardMachine[]): boolean =>
+      !isSpreadBlock(this.#stateOf(group).roster.placement, 0);
+    for (; this.#members.some(isWhole); await this.#world.sleep(100)) await this.#askToSpread();
+  }
+
+  #askToSpread(): Promise<Reply> {
+    return this.#ask(
+      this.#world.random.pick(this.#members),
+      "tenant spread",
+      ({ shards }) => shards!.spread(DEFAULT_TENANT, /* isForced */ true),
+    );
   }
 
   async #addAllShards(): Promise<void> {
@@ -224,10 +259,15 @@ class ShardSimulation {
       await this.#ask(source, "cancelled", ({ shards }) => shards!.cancelMigrations());
     } else if (draw < 0.16) await this.#changeTenant();
     else {
-      const slot = keySlot(world.random.pick(TAGS));
-      const owner = this.#joinedGroups.find((group) => hasSlot(this.#slotsOf(group), slot));
+      const { placement } = this.#stateOf(target).roster;
+      const block = world.random.next() < 0.3 ? blockOf(placement, WHOLE_TENANT) : 0;
+      const isSpread = isSpreadBlock(placement, block);
+      if (block === 0 && !isSpread && world.random.next() < 0.3) await this.#askToSpread();
+      const slot = block * SLOTS + keySlot(world.random.pick(TAGS));
+      const owner = this.#ownerOf(slot);
+      const slots = isSpread ? [slot, slot] as const : slotsOfBlock(block);
       const moving = owner &&
-        this.#move(owner, target, draw < 0.4 ? this.#slotsOf(owner) : [[slot, slot]]);
+        this.#move(owner, target, draw < 0.4 ? this.#slotsOf(owner) : [slots]);
       // Sometimes remove the target at the same time. The removal must not overtake the move.
       if (draw > 0.8) {
         await this.#ask(source, "shard removed", ({ shards }) => shards!.remove(target[0].shardId));
@@ -243,6 +283,10 @@ class ShardSimulation {
       "tenant changed",
       ({ tenants }) => tenants!.change(args),
     );
+  }
+
+  #ownerOf(slot: number): ShardMachine[] | undefined {
+    return this.#joinedGroups.find((group) => hasSlot(this.#slotsOf(group), slot));
   }
 
   #slotsOf(group: readonly ShardMachine[]): SlotRange[] {
@@ -276,33 +320,45 @@ class ShardSimulation {
     const target = world.random.pick(this.#members);
     for (const source of this.#members) await this.#move(source, target, this.#slotsOf(source));
     await this.#settle();
-    if (countSlots(this.#slotsOf(target)) === SLOTS) return;
+    if (countSlots(this.#slotsOf(target)) === SLOTS * BLOCKS) return;
     const messages = this.#members.map((group) => this.#stateOf(group).moves.at(-1)?.message);
     world.violate("a move succeeds without faults", messages.join("; "));
   }
 
+  #moveBehindProxy(): Promise<void> {
+    const world = this.#world;
+    const slots = slotsOfBlock(blockOf(ALL_WHOLE, PROXIED_TENANT.id));
+    return moveBehindProxy(world, {
+      move: async () => {
+        const source = this.#ownerOf(slots[0])!;
+        const target = world.random.pick(this.#members.filter((group) => group !== source));
+        await this.#move(source, target, [slots]);
+        await this.#settle();
+      },
+      setFaulty: (isFaulty) => {
+        world.isHealed = !isFaulty;
+        // Soon after `memory` writes, a crash may leave the outcome of a request unknown.
+        const kinds = FAULTS.filter((kind) => !(world.usesMemoryDurability && CRASH.test(kind)));
+        world.onStep = (machine) => world.random.next() < 0.1 && this.#injectFault(machine, kinds);
+      },
+    });
+  }
+
   /** Injects a random fault at a machine or its shard, and schedules the end of that fault. */
-  #injectFault(machine: ShardMachine): void {
+  #injectFault(machine: ShardMachine, kinds: readonly string[] = FAULTS): void {
     if (this.#world.isHealed) return;
     const world = this.#world;
     const { scheduler, network, random } = world;
-    const kind = world.random.pick([
-      "kill",
-      "power loss",
-      "power loss of a shard",
-      "pause",
-      "isolation",
-      "shard cut off",
-    ]);
+    const kind = world.random.pick(kinds);
     const durationMs = random.below(world.random.pick([300, 300, 2500]));
     const group = world.groups.find((each) => each.includes(machine))!;
     const victims = kind.includes("shard") ? group : [machine];
-    if (/kill|power/.test(kind) && wouldLoseWrites(group, victims)) return;
+    if (CRASH.test(kind) && wouldLoseWrites(group, victims)) return;
     world.count(kind);
     world.note(`${kind}: ${machine.name} for ${durationMs} ms`);
     for (const each of victims) {
       if (kind === "pause") each.process?.block(scheduler.nowMs + durationMs);
-      else if (/kill|power/.test(kind)) {
+      else if (CRASH.test(kind)) {
         each.crash(/* isPowerLost */ kind !== "kill");
         scheduler.after(durationMs, () => each.start());
       } else {

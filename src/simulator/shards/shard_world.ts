@@ -30,6 +30,8 @@ export class ShardWorld {
   readonly hasSlowReads: boolean;
   /** Whether the random faults have ended. */
   isHealed = false;
+  readonly oracle: Pick<ShardWorld, "violate"> = this;
+  #lastSessionId = 0;
 
   constructor({ seed, real, isTraced = false }: SimulationOptions) {
     const random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x27d4eb2f);
@@ -60,6 +62,10 @@ export class ShardWorld {
   /** The leader of a group, or else any of its machines. */
   leaderOf(group: readonly ShardMachine[]): ShardMachine {
     return group.find(({ core }) => core?.group?.leadership.isLeader) ?? this.random.pick(group);
+  }
+
+  nextSessionId(): number {
+    return ++this.#lastSessionId;
   }
 
   note(text: string): void {

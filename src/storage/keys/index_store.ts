@@ -1,4 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { TREE } from "../cache/record.ts";
+import type { ScanPage } from "../redis_operations.ts";
 import { INDEX_DATABASE } from "../databases.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -74,6 +76,18 @@ export class IndexStore {
   /** The position of a key in SCAN, which is the same on all nodes. 0 if it does not exist. */
   idOf(db: number, key: Bytes): number {
     return this.#state().keyspaces.get(db).recordOf(key)?.id ?? 0;
+  }
+
+  /** Like `RedisOperations.scan`, but includes the keys that are arriving from another shard. */
+  scan(db: number, cursor: number, count: number): ScanPage {
+    return this.#state().keyspaces.get(db).pages.oldestFirst(cursor, count);
+  }
+
+  /** Whether a key is arriving from another shard, and has only a part of its value so far. */
+  isIncomplete(db: number, key: Bytes): boolean {
+    const { shards, keyspaces } = this.#state();
+    const record = shards.hides(db, key) ? keyspaces.get(db).recordOf(key) : undefined;
+    return record !== undefined && record.has(TREE) && record.size + record.elementBytes === 0;
   }
 
   /** Call this after a change of a tree between two log entries, so that it is flushed. */

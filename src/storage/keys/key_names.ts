@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { NAME_KINDS, type NameKind, type RowsByName } from "../flush/rows_by_name.ts";
-import type { ShardTable } from "../metadata/shards.ts";
 import type { ScannedKey } from "../redis_operations.ts";
 import type { FoldersRequest, NamePage, NameRange, NamesRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
@@ -47,10 +46,10 @@ export class KeyNames {
   readonly #slot: number;
   readonly #cachedKeys: CachedKeys;
   readonly #created: CreatedKeys;
-  readonly #shards: Pick<ShardTable, "hides">;
+  readonly #hides: (key: Bytes) => boolean;
 
-  constructor(rows: RowsByName, keys: CachedKeys, shards: Pick<ShardTable, "hides">) {
-    this.#shards = shards;
+  constructor(rows: RowsByName, keys: CachedKeys, hides: (key: Bytes) => boolean) {
+    this.#hides = hides;
     this.#rows = rows;
     this.#slot = keys.slot;
     this.#cachedKeys = keys;
@@ -97,7 +96,7 @@ export class KeyNames {
       const record = this.#created.at(id);
       const name = record?.name;
       if (name === undefined || name < from || (to !== undefined && name >= to)) continue;
-      if (name.includes(part) && !this.#shards.hides(name)) yield scannedKey(record!);
+      if (name.includes(part) && !this.#hides(name)) yield scannedKey(record!);
     }
   }
 
@@ -193,7 +192,7 @@ export class KeyNames {
    * last committed flush.
    */
   #isCurrentRow({ id, key }: { readonly id: number; readonly key: Bytes }): boolean {
-    if (id > this.#created.storedLastId || this.#shards.hides(key)) return false;
+    if (id > this.#created.storedLastId || this.#hides(key)) return false;
     const record = this.#cachedKeys.peek(key);
     return record === undefined || record.id === id;
   }
@@ -220,7 +219,7 @@ export class KeyNames {
       const name = this.#created.at(id)?.name;
       if (name === undefined || name < from || (end !== undefined && name >= end)) continue;
       const entry = entryOf(name);
-      if (entry === undefined || this.#shards.hides(name)) continue;
+      if (entry === undefined || this.#hides(name)) continue;
       found.add(entry);
       // Sort only after `count` more entries, to amortize the cost.
       if (found.size >= 2 * count) keepFirstEntries();

@@ -243,6 +243,10 @@ export class Keyspace implements ValueHost, CachedKeys {
     return this.#lastRecord = record;
   }
 
+  dropNameFilter(): void {
+    this.#storedNames.drop();
+  }
+
   /** Called before the record of an existing key is evicted. */
   onEvict(record: CacheRecord): void {
     const { use } = this.context.ledger;

@@ -1,8 +1,9 @@
 import { lowerBound } from "../../base/arrays.ts";
 import { SINCE } from "../../state_versions.ts";
-import { isInternal, repliesOf, type TenantId, tenantOf } from "../databases.ts";
+import { isInternal, type TenantId, tenantOf } from "../databases.ts";
 import type { FrozenState } from "../flush/flusher.ts";
 import { EMPTY_DATABASE, type StoredDatabase, type StoredExpiry } from "../flush/tables.ts";
+import type { Sources } from "../metadata/source.ts";
 import { type KeyName, NO_EXPIRY } from "../redis_operations.ts";
 import { SLOT_COUNT } from "../row_ids.ts";
 import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
@@ -35,15 +36,23 @@ export class Keyspaces {
   #slotsToPurge: number[] = [];
   /** The keyspaces that the current entry has changed. */
   readonly #changed: Keyspace[] = [];
-  /** The least `earliestExpiryMs` of all keyspaces; undefined if it must be computed again. */
+  /** The least `earliestExpiryMs` that `#expiresKeys`; undefined if it must be computed again. */
   #nextExpiryMs: number | undefined;
+  readonly #sources: Pick<Sources, "active">;
+  /** The tenants that `#nextExpiryMs` omits, because their sources delete their expired keys. */
+  #followingTenants: ReadonlySet<TenantId> = new Set();
   /** The ids of each tenant's databases that have a keyspace, ascending. A list never changes. */
   readonly #byTenant: Map<TenantId, readonly number[]>;
   /** Cached until the next entry, so that idle databases cost no time. */
   #totals: Totals | undefined;
 
   /** `garbageSlots` returns the slots that the flusher has yet to purge. */
-  constructor(context: KeyspaceContext, garbageSlots: () => readonly number[]) {
+  constructor(
+    context: KeyspaceContext,
+    garbageSlots: () => readonly number[],
+    sources: Pick<Sources, "active">,
+  ) {
+    this.#sources = sources;
     this.#context = context;
     this.#garbageSlots = garbageSlots;
     this.#storedRows = context.tables.databases();
@@ -100,10 +109,9 @@ export class Keyspaces {
     this.#add(db, { ...EMPTY_DATABASE, slot: this.#findFreeSlot(), cursorEpoch });
   }
 
-  /** Removes the keyspaces of a tenant. */
-  removeAll(tenant: TenantId): void {
-    for (const db of this.ids(tenant)) this.#remove(db);
-    if (this.#byDatabase.has(repliesOf(tenant))) this.#remove(repliesOf(tenant));
+  /** Removes the keyspaces of a tenant. `internalIds`: those that clients cannot select. */
+  removeAll(tenant: TenantId, internalIds: readonly number[]): void {
+    for (const db of [...this.ids(tenant), ...internalIds]) if (this.find(db)) this.#remove(db);
     this.#byTenant.delete(tenant);
   }
 
@@ -167,26 +175,38 @@ export class Keyspaces {
     }
   }
 
-  /** The earliest expiry of any key or element, or NO_EXPIRY. */
-  nextExpiryMs(): number {
+  /** See RedisOperations.nextExpiryMs. */
+  nextExpiryMs(db?: number): number {
+    if (this.#followingTenants !== this.#sources.active) {
+      this.#followingTenants = this.#sources.active;
+      this.#nextExpiryMs = undefined;
+    }
     for (let at = 0; at < this.#changed.length; at++) this.#updateExpiry(this.#changed[at]);
+    if (db !== undefined) return this.find(db)?.earliestExpiryMs ?? NO_EXPIRY;
     if (this.#nextExpiryMs !== undefined) return this.#nextExpiryMs;
     let next = NO_EXPIRY;
-    for (const keyspace of this.bySpace.values()) next = Math.min(next, keyspace.earliestExpiryMs);
+    for (const keyspace of this.bySpace.values()) {
+      const { earliestExpiryMs } = keyspace;
+      if (earliestExpiryMs < next && this.#expiresKeys(keyspace)) next = earliestExpiryMs;
+    }
     return this.#nextExpiryMs = next;
+  }
+
+  #expiresKeys({ db }: Keyspace): boolean {
+    return this.#followingTenants.size === 0 || !this.#followingTenants.has(tenantOf(db));
   }
 
   #updateExpiry(keyspace: Keyspace): void {
     const oldExpiryMs = keyspace.earliestExpiryMs;
     const next = keyspace.earliestExpiryMs = keyspace.nextExpiryMs();
-    if (this.#nextExpiryMs === undefined) return;
+    if (this.#nextExpiryMs === undefined || !this.#expiresKeys(keyspace)) return;
     if (next <= this.#nextExpiryMs) this.#nextExpiryMs = next;
     else if (oldExpiryMs === this.#nextExpiryMs) this.#nextExpiryMs = undefined;
   }
 
   /** A group of keys due by `timeMs`: the earliest first, then by database and creation. */
-  expired(timeMs: number, limit: number): readonly KeyName[] {
-    if (this.nextExpiryMs() > timeMs) return [];
+  expired(timeMs: number, limit: number, onlyDb?: number): readonly KeyName[] {
+    if (this.nextExpiryMs(onlyDb) > timeMs) return [];
     const bytesMax = byteLimitAt(this.#context.stateVersion, GROUP_BYTES);
     let due: (StoredExpiry & KeyName)[] = [];
     const earliestGroup = () => {
@@ -196,6 +216,7 @@ export class Keyspaces {
     let addedBytes = 0;
     for (const keyspace of this.bySpace.values()) {
       if (keyspace.earliestExpiryMs > timeMs) continue;
+      if (onlyDb === undefined ? !this.#expiresKeys(keyspace) : keyspace.db !== onlyDb) continue;
       for (const { key, id, dueAtMs } of keyspace.expired(timeMs, limit, bytesMax)) {
         due.push({ db: keyspace.db, key, id, dueAtMs });
         addedBytes += key.length;

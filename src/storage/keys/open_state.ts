@@ -1,9 +1,9 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { keySlot } from "../../base/slots.ts";
 import { isInternal } from "../databases.ts";
 import type { ChangeRecorder, TouchKind } from "../metadata/change_recorder.ts";
 import type { ShardTable } from "../metadata/shards.ts";
+import type { Sources } from "../metadata/source.ts";
 import type { SideTable } from "../metadata/side_table.ts";
 import { Cache } from "../cache/cache.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
@@ -34,6 +34,7 @@ export interface OpenStateOptions extends FlushScheduleOptions {
   readonly hashSeed: number;
   readonly documentBytes?: number;
   readonly shards: ShardTable;
+  readonly sources: Pick<Sources, "active">;
   readonly flushWriter: FlushWriter | undefined;
   readonly spill?: SpillFile;
   readonly work: WorkMeter;
@@ -101,7 +102,7 @@ export class OpenState implements KeyspaceContext {
     this.schedule = new FlushSchedule(options, applied.index);
     for (const table of sideTables) table.load(sql, applied.index);
     this.flusher = new StateFlusher(this.tables, this.cache, applied, options, remote);
-    this.keyspaces = new Keyspaces(this, () => this.flusher.garbageSlots);
+    this.keyspaces = new Keyspaces(this, () => this.flusher.garbageSlots, options.sources);
   }
 
   get stateVersion(): number {
@@ -114,9 +115,10 @@ export class OpenState implements KeyspaceContext {
     if (isInternal(db)) return;
     const { shards } = this;
     if (shards.isSharded) {
-      if (kind !== "flush" && shards.hides(key)) return;
+      if (kind !== "flush" && shards.hides(db, key)) return;
       if (shards.pausedMove !== undefined) {
-        shards.noteChange(this.applied.index + 1, kind === "flush" ? undefined : keySlot(key));
+        const slot = kind === "flush" ? undefined : shards.slotOf(db, key);
+        shards.noteChange(this.applied.index + 1, slot);
       }
     }
     this.#options.changes?.touch(kind, db, key);
@@ -126,7 +128,7 @@ export class OpenState implements KeyspaceContext {
 
   countChange({ db }: Keyspace, key: Bytes): void {
     this.work.step();
-    if (isInternal(db) || (this.shards.isSharded && this.shards.hides(key))) return;
+    if (isInternal(db) || (this.shards.isSharded && this.shards.hides(db, key))) return;
     this.#chargeChange(db);
   }
 

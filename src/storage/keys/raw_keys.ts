@@ -42,6 +42,7 @@ export interface RawObserver {
     isWhole: boolean,
   ): void;
   willEdit(db: number, key: Bytes, from: Position, to: Position): void;
+  /** Also called after the database has got the keys of another one. */
   onDatabaseEmptied(db: number): void;
 }
 
@@ -126,6 +127,8 @@ export class RawKeys {
   ): void {
     const keyspace = this.#state().keyspaceToChange(db);
     const record = this.#tree(keyspace, key).edit();
+    // An index may have parsed an earlier state of the value.
+    this.#state().cache.attach(record, undefined);
     keyspace.dataBytes += counters.elementBytes - record.elementBytes;
     record.size = counters.size;
     record.elementBytes = counters.elementBytes;
@@ -143,6 +146,13 @@ export class RawKeys {
   setNextExpiry(db: number, key: Bytes, nextExpiryMs: number): void {
     const keyspace = this.#state().keyspaceToChange(db);
     keyspace.setNextExpiry(this.#tree(keyspace, key).edit(), nextExpiryMs);
+  }
+
+  /** Sets the number by which SCAN recognizes the cursors of a database. */
+  setLineage(db: number, lineage: number): void {
+    const keyspace = this.#state().keyspaceToChange(db);
+    keyspace.cursorEpoch = lineage;
+    this.#state().keyspaces.noteChange(keyspace);
   }
 
   remove(db: number, key: Bytes): void {

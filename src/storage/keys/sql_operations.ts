@@ -9,7 +9,7 @@ import {
   PATCHED_STRING_BYTES_MIN,
 } from "../collections/long_string.ts";
 import type { Collections, CollectionType } from "../collections/types.ts";
-import { databaseId, isInternal, type TenantId } from "../databases.ts";
+import { databaseId, isInternal, repliesOf, stagingOf, type TenantId } from "../databases.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { TENANT_UNITS } from "../meters/work_meter.ts";
 import { hasChildren } from "../pages/page.ts";
@@ -64,8 +64,14 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     return this.#visibleKey(keyspace, key, keyspace.recordOf(key));
   }
 
+  findStored(db: number, key: Bytes): KeyRecord | undefined {
+    const keyspace = this.#keyspace(db);
+    const record = keyspace.recordOf(key);
+    return record && new FoundKey(keyspace, key, record);
+  }
+
   #visibleKey(keyspace: Keyspace, key: Bytes, record?: CacheRecord): KeyRecord | undefined {
-    if (record === undefined || this.shards.hides(key)) return undefined;
+    if (record === undefined || this.shards.hides(keyspace.db, key)) return undefined;
     return new FoundKey(keyspace, key, record);
   }
 
@@ -275,7 +281,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
   scan(db: number, cursor: number, count: number): ScanPage {
     const page = this.state.keyspaces.get(db).pages.oldestFirst(cursor, count);
     if (!this.shards.hasHidden) return page;
-    return { ...page, keys: page.keys.filter((key) => !this.shards.hides(key)) };
+    return { ...page, keys: page.keys.filter((key) => !this.shards.hides(db, key)) };
   }
 
   page(db: number, request: PageRequest): Page<ScannedKey> {
@@ -283,7 +289,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     this.work.countListedKeys(db, Math.min(request.count, size), size);
     const page = this.raw.page(db, request);
     if (!this.shards.hasHidden) return page;
-    return { ...page, found: page.found.filter(({ key }) => !this.shards.hides(key)) };
+    return { ...page, found: page.found.filter(({ key }) => !this.shards.hides(db, key)) };
   }
 
   search(db: number, request: SearchRequest): Page<ScannedKey> {
@@ -302,7 +308,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     const examined = ids ? ids.findLastIndex((id) => id >= next) + 1 : (before - next) * density;
     if (this.work.isCalibrated) this.work.countListedKeys(db, examined, keys);
     else this.work.spend(Math.ceil(examined));
-    return { next, found: found.filter(({ key }) => !this.shards.hides(key)) };
+    return { next, found: found.filter(({ key }) => !this.shards.hides(db, key)) };
   }
 
   names(db: number, request: NamesRequest): NamePage<ScannedKey> {
@@ -318,7 +324,8 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
   }
 
   #keyNames(db: number): KeyNames {
-    return new KeyNames(this.state.tables.byName, this.state.keyspaces.get(db), this.shards);
+    const hides = (key: Bytes): boolean => this.shards.hides(db, key);
+    return new KeyNames(this.state.tables.byName, this.state.keyspaces.get(db), hides);
   }
 
   lineage(db: number): number {
@@ -344,10 +351,11 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
   }
 
   deleteTenant(tenant: TenantId): void {
-    for (let number = 0; number < DATABASE_COUNT; number++) {
-      this.deleteAll(databaseId(tenant, number));
-    }
-    this.state.keyspaces.removeAll(tenant);
+    const { keyspaces } = this.state;
+    const ids = Array.from({ length: DATABASE_COUNT }, (_, number) => databaseId(tenant, number));
+    const stagingIds = ids.map(stagingOf).filter((db) => keyspaces.find(db) !== undefined);
+    for (const db of [...ids, ...stagingIds]) this.deleteAll(db);
+    keyspaces.removeAll(tenant, [...stagingIds, repliesOf(tenant)]);
   }
 
   swap(dbA: number, dbB: number): void {
@@ -356,17 +364,18 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     if (!isInternal(dbB)) this.state.changed("swap", keyspace, String(dbB));
     else this.state.changed("flush", keyspace, "");
     this.state.keyspaces.swap(dbA, dbB);
+    for (const db of [dbA, dbB]) this.raw.observer?.onDatabaseEmptied(db);
     this.labels.swapTrees(dbA, dbB);
     this.indexes.observer?.onDatabasesSwapped(dbA, dbB);
   }
 
   // --- expiry --------------------------------------------------------------------------------
 
-  nextExpiryMs(): number {
-    return this.state.keyspaces.nextExpiryMs();
+  nextExpiryMs(db?: number): number {
+    return this.state.keyspaces.nextExpiryMs(db);
   }
 
-  expired(timeMs: number, limit: number): readonly KeyName[] {
-    return this.state.keyspaces.expired(timeMs, limit);
+  expired(timeMs: number, limit: number, db?: number): readonly KeyName[] {
+    return this.state.keyspaces.expired(timeMs, limit, db);
   }
 }

@@ -15,6 +15,7 @@ import type { UnwrittenData } from "../flush/unwritten_data.ts";
 import type { ChangeRecorder } from "../metadata/change_recorder.ts";
 import { SettingsTable } from "../metadata/settings.ts";
 import type { ShardTable } from "../metadata/shards.ts";
+import type { Sources } from "../metadata/source.ts";
 import type { SideTable } from "../metadata/side_table.ts";
 import { WorkMeter } from "../meters/work_meter.ts";
 import { CacheMisses } from "../misses/cache_misses.ts";
@@ -59,6 +60,8 @@ interface SqlRedisOperationsOptions extends WorkLimits, Partial<FlushLimits> {
   readonly sideTables?: readonly SideTable[];
   /** Decides which keys are visible. Its settings must be among `sideTables`. */
   readonly shards?: ShardTable;
+  /** The tenants whose expired keys are not due for deletion. Absent: none. */
+  readonly sources?: Pick<Sources, "active">;
   /** Called when an entry has raised the state machine version, before it can be flushed. */
   readonly onVersion?: (version: number) => void;
   /** Records each change of a key or database. */
@@ -129,6 +132,7 @@ export class StateStore {
       sideTables,
       flushWriter,
       shards: this.shards,
+      sources: this.#options.sources ?? { active: new Set() },
       indexes: this.indexes,
       work: this.work,
       misses: this.misses,
@@ -343,10 +347,12 @@ export class StateStore {
     this.#reopen(this.state.tables.sql);
   }
 
-  reload(): void {
+  reload(dropsFilters = false): void {
     if (this.#isReplacing) return;
     this.#flushUnlessFull();
     this.state.cache.evictAll();
+    if (!dropsFilters) return;
+    for (const keyspace of this.state.keyspaces.bySpace.values()) keyspace.dropNameFilter();
   }
 
   get cache(): Pick<

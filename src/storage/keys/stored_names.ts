@@ -63,7 +63,11 @@ export class StoredNames {
     const filter = this.#filter;
     if (filter === undefined) return;
     filter.add(hash);
-    if (filter.size <= 2 * this.#keyspace.keys + DELETED_MIN) return;
+    if (filter.size > 2 * this.#keyspace.keys + DELETED_MIN) this.drop();
+  }
+
+  /** Drops the filter. Later lookups of missing keys build it again. */
+  drop(): void {
     this.#filter = undefined;
     this.#isComplete = false;
   }

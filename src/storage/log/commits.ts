@@ -1,4 +1,5 @@
 import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
+import { LOGGED_STALL_MS } from "../../constants.ts";
 import { damageOf, LogCorruptError } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
 import type { DiskReserve, ReserveUse } from "../reserve.ts";
@@ -30,6 +31,8 @@ export class LogCommits {
     fsyncMs: new Histogram(TIME_BOUNDS_MS),
     /** How long this thread has worked on the files, or waited for them. */
     blockedMs: 0,
+    /** The latest commit that took LOGGED_STALL_MS. `endMs` is on the monotonic clock. */
+    longCommit: undefined as { readonly ms: number; readonly endMs: number } | undefined,
   };
   /** Whether the last few dozen commits were slow enough to move appends to the worker. */
   isSlow = false;
@@ -97,6 +100,7 @@ export class LogCommits {
     this.metrics.fsyncMs.observe(ms);
     this.metrics.fsyncMsTotal += ms;
     if (ms > this.metrics.fsyncMsMax) this.metrics.fsyncMsMax = ms;
+    if (ms >= LOGGED_STALL_MS) this.metrics.longCommit = { ms, endMs: performance.now() };
     this.isDiskFull = false;
     const waitMs = Math.max(0, Math.min(ms - rowBytes / BYTES_PER_MS, COMMIT_MS_MAX));
     this.#meanMs += MEAN_WEIGHT * (waitMs - this.#meanMs);

@@ -38,6 +38,11 @@ const OPEN_VERIFY_ROWS = 1024;
  * promoted to the old generation, which only a full garbage collection frees.
  */
 const APPLIED_CACHE_BYTES = 256 * 1024;
+/**
+ * A limited read ends after this many rows, which take about 30 ms. A megabyte of small appends
+ * takes so long that a leader would miss its heartbeats.
+ */
+const READ_ROWS_MAX = 2048;
 /** The buffer for rows that the event loop writes. Only its touched pages take memory. */
 const INLINE_ROWS_BYTES = 1.25 * 1024 * 1024;
 
@@ -275,8 +280,10 @@ export class RaftLog implements LogReader {
     if (from >= this.#cache.firstIndex) return this.#cache.slice(from, end, bytesMax);
     const found: Entry[] = [];
     let bytes = 0;
-    for (let index = from; index < end; index++) {
+    let rowsLeft = bytesMax === Infinity ? Infinity : READ_ROWS_MAX;
+    for (let index = from; index < end && rowsLeft > 0; index++) {
       const row = this.#readRow(index);
+      if (index === row.last) rowsLeft--;
       const entry = row.entries[index - row.first];
       bytes += entry.data.length;
       if (bytes > bytesMax && found.length > 0) break;

@@ -3,6 +3,8 @@ import { DATABASE_COUNT } from "../../constants.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { NamedTable } from "./named_table.ts";
 import { ShardTable } from "./shards.ts";
+import { Sources } from "./source.ts";
+import { Streams } from "./stream_position.ts";
 import { Timelines } from "./timelines.ts";
 
 /** The setting with the number of the default tenant's databases. It never decreases. */
@@ -12,6 +14,8 @@ export const DATABASES_IN_EFFECT = "\0databases";
 export class SettingsTable extends NamedTable<Bytes> {
   readonly shards: ShardTable = new ShardTable(this);
   readonly timelines: Timelines = new Timelines(this);
+  readonly sources: Sources = new Sources(this);
+  readonly streams: Streams = new Streams(this);
 
   constructor() {
     super("setting");
@@ -21,39 +25,11 @@ export class SettingsTable extends NamedTable<Bytes> {
     super.load(sql);
     this.shards.load();
     this.timelines.load();
+    this.sources.load();
+    this.streams.load();
   }
 
   get databaseCount(): number {
     return Number(this.find(DATABASES_IN_EFFECT) ?? DATABASE_COUNT);
-  }
-}
-
-/** A part of the replicated state that is stored as JSON in one setting. */
-export abstract class JsonSetting<State> {
-  readonly #settings: SettingsTable;
-  readonly #name: Bytes;
-  readonly #initial: State;
-  /** The text from which `#state` was parsed. */
-  #text: string | undefined;
-  #state: State;
-
-  /** `initial` is the state while the setting is absent. */
-  constructor(settings: SettingsTable, name: Bytes, initial: State) {
-    this.#settings = settings;
-    this.#name = name;
-    this.#state = this.#initial = initial;
-  }
-
-  get state(): State {
-    const text = this.#settings.find(this.#name);
-    if (text !== this.#text) {
-      this.#text = text;
-      this.#state = text === undefined ? this.#initial : JSON.parse(text);
-    }
-    return this.#state;
-  }
-
-  update(changes: Partial<State>): void {
-    this.#settings.set(this.#name, JSON.stringify({ ...this.state, ...changes }));
   }
 }

@@ -1,6 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { type SlotRange, SLOTS } from "../../base/slots.ts";
+import { rangeIndexOf, type SlotRange, SLOTS } from "../../base/slots.ts";
 import { spliceAll } from "../../base/arrays.ts";
+import type { MessageCursor } from "../../base/log_place.ts";
+import { ALL_WHOLE, allSlots, type Placement } from "../../base/placement.ts";
 
 /** The cluster id of a shard's Raft group. */
 export type ShardId = string;
@@ -16,6 +18,7 @@ export interface Roster {
   readonly shards: readonly { readonly id: ShardId; readonly addresses: readonly string[] }[];
   /** The new owners of the slots of replaced shards. Later moves have higher epochs. */
   readonly reassigned?: readonly SlotRun[];
+  readonly placement?: Placement;
 }
 
 /** Slots with their owner. Each move gives them a higher epoch. */
@@ -69,7 +72,29 @@ export interface Move {
   readonly updatedMs: number;
   /** Why the move, or its last attempt, has failed. */
   readonly message: string;
+  /** Once released: where the subscribers of whole tenants continue at the target. */
+  readonly cursor?: MessageCursor;
+  /** Once released: the last position of whole tenants at the source. */
+  readonly position?: number;
 }
+
+/** A time in which this shard is the home of the whole tenants with these slots: see stays.ts. */
+export interface Stay {
+  readonly slots: readonly SlotRange[];
+  /** The log entry with which it begins. */
+  readonly index: number;
+  /** The tenants' last position before it. */
+  readonly after: number;
+  /** What is added to a position of this shard's log to get that of the tenants. */
+  readonly offset: number;
+  /** The shard of the stay before it; absent if earlier positions are invalid. */
+  readonly source?: ShardId;
+  /** The log entry that has released the slots, and the tenants' last position. */
+  readonly end?: { readonly index: number; readonly position: number };
+}
+
+/** The stay of a tenant that has never moved. It is not stored until it ends. */
+export const FIRST_STAY: Stay = { slots: [], index: 0, after: -1, offset: 0 };
 
 /** By database id: the number of keys, and of those with an expiry. */
 export type KeyCounts = Readonly<Record<number, readonly [keys: number, expiring: number]>>;
@@ -101,7 +126,7 @@ export interface ShardState {
    * until the roster is newer.
    */
   readonly leavingAt: number;
-  /** The log entry with which the last other shard has left; 0 if none has. */
+  /** The log entry with which the last other shard has left a roster without a placement. */
   readonly aloneSince: number;
   /**
    * The owners of all slots. This shard's own runs hold until another shard claims their slots with
@@ -128,10 +153,12 @@ export interface ShardState {
   readonly lostWrites?: { readonly slots: readonly SlotRange[]; readonly untilMs: number } | null;
   /** The shards that get no slots from this one while the roster has this version. */
   readonly excluded?: { readonly version: number; readonly shards: readonly ShardId[] } | null;
+  /** For each slot, the ended stays come first, oldest first. At most one has not ended. */
+  readonly stays?: readonly Stay[] | null;
 }
 
-/** The fields that are stored only from `SINCE.laterClaims` on, and so are not in NO_SHARDS. */
-export const OPTIONAL_FIELDS = ["unconfirmed", "lostWrites", "excluded"] as const;
+/** The fields that are stored only from later versions on, and so are not in NO_SHARDS. */
+export const OPTIONAL_FIELDS = ["unconfirmed", "lostWrites", "excluded", "stays"] as const;
 
 export const NO_SHARDS: ShardState = {
   self: "",
@@ -172,13 +199,19 @@ export function coversAllSlots(runs: readonly SlotRun[]): boolean {
     if (first !== next || last < first) return false;
     next = last + 1;
   }
-  return next === SLOTS;
+  return [undefined, ALL_WHOLE].some((placement) => next === allSlots(placement)[1] + 1);
 }
 
 /** The runs of a new sharded cluster, whose first shard owns all slots. */
-export function firstRuns(owner: ShardId): SlotRun[] {
-  const epoch = 1;
-  return [[0, SLOTS - 1, owner, epoch]];
+export function firstRuns(owner: ShardId, placement?: Placement, epoch = 1): SlotRun[] {
+  return [[...allSlots(placement), owner, epoch]];
+}
+
+/** Extends the runs of 0.9.0, which end with block 0, if a claim concerns another block. */
+export function covering(runs: readonly SlotRun[], claims: readonly SlotRun[]): readonly SlotRun[] {
+  const [, end] = runs.at(-1) ?? [0, Infinity];
+  if (claims.every(([, last]) => last <= end)) return runs;
+  return [...runs, [end + 1, allSlots(ALL_WHOLE)[1], "", 0]];
 }
 
 /** The same runs, in which those of `shard` have no owner. */
@@ -188,16 +221,17 @@ export function withoutOwner(runs: readonly SlotRun[], shard: ShardId): SlotRun[
   });
 }
 
-/** The position of the run with a slot. */
-export function runIndexOf(runs: readonly SlotRun[], slot: number): number {
-  let low = 0;
-  let high = runs.length - 1;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (runs[middle][1] < slot) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+/** The part of the runs in the block that begins with the slot `base`. */
+export function runsInBlock(runs: readonly SlotRun[], base: number): SlotRun[] {
+  const end = base + SLOTS - 1;
+  return runs.filter(([first, last]) => last >= base && first <= end)
+    .map(([first, last, ...claim]) => [Math.max(first, base), Math.min(last, end), ...claim]);
+}
+
+/** The run with a slot. A slot beyond the runs has no owner. */
+export function runOf(runs: readonly SlotRun[], slot: number): SlotRun {
+  const run = runs[rangeIndexOf(runs, slot)];
+  return run !== undefined && slot <= run[1] ? run : [slot, Infinity, "", 0];
 }
 
 /**
@@ -209,10 +243,11 @@ export function withClaims(
   claims: readonly SlotRun[],
   keeper?: ShardId,
 ): readonly SlotRun[] {
+  runs = covering(runs, claims);
   let newRuns: SlotRun[] | undefined;
   for (const [first, last, owner, epoch] of claims) {
     for (let slot = first; slot <= last;) {
-      const at = runIndexOf(newRuns ?? runs, slot);
+      const at = rangeIndexOf(newRuns ?? runs, slot);
       const [from, to, oldOwner, oldEpoch] = (newRuns ?? runs)[at];
       const end = Math.min(to, last);
       if (oldEpoch < epoch && oldOwner !== keeper) {

@@ -1,33 +1,49 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
-import { hasSlot, keySlot } from "../../base/slots.ts";
+import { hasSlot, keySlot, overlap, type SlotRange, SLOTS } from "../../base/slots.ts";
+import { isInternal, type TenantId, tenantOf } from "../databases.ts";
 import type { NamedTable } from "./named_table.ts";
+import { blockOf, isSpreadBlock, slotsOfBlock } from "../../base/placement.ts";
 import {
   coversAllSlots,
+  FIRST_STAY,
   type HiddenSlots,
   isInRoster,
   type KeyCounts,
   type Move,
   NO_SHARDS,
   OPTIONAL_FIELDS,
-  runIndexOf,
+  runOf,
   type ShardId,
   type ShardState,
+  type Stay,
 } from "./shard_state.ts";
 
 /** Each field of ShardState is stored as a setting with this prefix. No CONFIG parameter has it. */
 const PREFIX = "\0shards ";
 
+/** Where the keys of a tenant are. */
+interface TenantPlace {
+  /** The first slot of its block. */
+  readonly base: number;
+  /** Whether it follows the rules of Redis Cluster. */
+  readonly isSpread: boolean;
+  /** The only shard that serves it, unless it is spread. */
+  readonly home: ShardId | undefined;
+  /** Caches `staysOf`. */
+  stays?: readonly Stay[];
+}
+
 /**
  * A node's copy of its shard's ShardState, which is stored among the settings, with the derived
  * values that commands and the storage need.
  *
- * A stored key is _hidden_ if this shard does not own its hash slot, as during and after a move.
+ * A stored key is _hidden_ if this shard does not own its slot, as during and after a move.
  * Clients do not see hidden keys.
  */
 export class ShardTable {
   state: ShardState = NO_SHARDS;
-  /** Whether the rules of Redis Cluster apply. A removed shard stays sharded, without slots. */
+  /** Whether the cluster has several shards. A removed shard stays sharded, without slots. */
   isSharded = false;
   /** Whether some stored keys are invisible. */
   hasHidden = false;
@@ -38,6 +54,7 @@ export class ShardTable {
   /** Called when `isOutside` ends. */
   onAdmitted: (() => void) | undefined;
   readonly #settings: NamedTable<Bytes>;
+  readonly #places = new Map<TenantId, TenantPlace>();
 
   constructor(settings: NamedTable<Bytes>) {
     this.#settings = settings;
@@ -87,6 +104,10 @@ export class ShardTable {
   /** Adopts a state, and recomputes the fields that are derived from it. */
   #adoptState(state: ShardState): void {
     const wasOutside = this.isOutside;
+    const { runs, stays } = this.state;
+    if (state.runs !== runs || state.roster !== this.state.roster || state.stays !== stays) {
+      this.#places.clear();
+    }
     this.state = state;
     const { self, roster, moves, hidden } = state;
     this.isSharded = self !== "" && (roster.shards.length > 1 || !isInRoster(state, self));
@@ -103,17 +124,83 @@ export class ShardTable {
 
   /** The owner of a slot. Call this only while `isSharded`. */
   ownerOf(slot: number): ShardId {
-    const { runs } = this.state;
-    return runs[runIndexOf(runs, slot)][2]; // A run is [first, last, owner, epoch].
+    const [, , owner] = runOf(this.state.runs, slot);
+    return owner;
   }
 
   owns(slot: number): boolean {
     return !this.isSharded || this.ownerOf(slot) === this.state.self;
   }
 
+  #placeOf(tenant: TenantId): TenantPlace {
+    return this.#places.getOrInsertComputed(tenant, this.#findPlace);
+  }
+
+  readonly #findPlace = (tenant: TenantId): TenantPlace => {
+    const { placement } = this.state.roster;
+    const block = blockOf(placement, tenant);
+    const isSpread = isSpreadBlock(placement, block);
+    const base = block * SLOTS;
+    return { base, isSpread, home: isSpread ? undefined : this.ownerOf(base) };
+  };
+
+  /** Whether the rules of Redis Cluster apply to a tenant. */
+  isSpread(tenant: TenantId): boolean {
+    return this.isSharded && this.#placeOf(tenant).isSpread;
+  }
+
+  /** The shard of a whole tenant; undefined if it is spread, or the cluster has one shard. */
+  homeOf(tenant: TenantId): ShardId | undefined {
+    return this.isSharded ? this.#placeOf(tenant).home : undefined;
+  }
+
+  /** Whether this shard serves all that belongs to a tenant. */
+  isHomeOf(tenant: TenantId): boolean {
+    return !this.isSharded || this.#placeOf(tenant).home === this.state.self;
+  }
+
+  /** A whole tenant's stays on this shard, oldest first. Only at its home, the last has no end. */
+  staysOf(tenant: TenantId): readonly Stay[] {
+    const place = this.#placeOf(tenant);
+    if (place.stays !== undefined) return place.stays;
+    const listed = this.state.stays?.filter(({ slots }) => hasSlot(slots, place.base)) ?? [];
+    const ended = listed.filter(({ end }) => end !== undefined);
+    const open = listed.find(({ end }) => end === undefined) ?? FIRST_STAY;
+    return place.stays = this.isHomeOf(tenant) ? [...ended, open] : ended;
+  }
+
+  /** The first slot of a tenant's block. Add a hash slot to get one of its slots. */
+  baseOf(tenant: TenantId): number {
+    return this.#placeOf(tenant).base;
+  }
+
+  /** Whether a tenant's block has some of these slots. */
+  hasSlotsAmong(tenant: TenantId, slots: readonly SlotRange[]): boolean {
+    return overlap(slots, [slotsOfBlock(this.baseOf(tenant) / SLOTS)]);
+  }
+
+  slotOf(db: number, key: Bytes): number {
+    return this.baseOf(tenantOf(db)) + keySlot(key);
+  }
+
+  ownsKey(db: number, key: Bytes): boolean {
+    return this.isHomeOf(tenantOf(db)) || this.owns(this.slotOf(db, key));
+  }
+
+  /** Whether the keys of a slot have all arrived, and wait only for the release by their source. */
+  isArriving(slot: number): boolean {
+    return this.hasHidden &&
+      this.state.hidden.some(({ phase, slots }) => phase === "complete" && hasSlot(slots, slot));
+  }
+
+  /** Whether requests for a slot must wait for the end of its move from this shard. */
+  isPaused(slot: number): boolean {
+    return this.pausedMove !== undefined && hasSlot(this.pausedMove.slots, slot);
+  }
+
   /** Whether a stored key with this name is invisible. */
-  hides(key: Bytes): boolean {
-    return this.hasHidden && !this.owns(keySlot(key));
+  hides(db: number, key: Bytes): boolean {
+    return this.hasHidden && !isInternal(db) && !this.ownsKey(db, key);
   }
 
   /** The number of hidden keys of a database, or of those among them that have an expiry. */
@@ -125,7 +212,7 @@ export class ShardTable {
 
   /** Records that a hidden key was deleted. */
   onHiddenKeyDeleted(db: number, key: Bytes, hadExpiry: boolean): void {
-    const slot = keySlot(key);
+    const slot = this.slotOf(db, key);
     const slots = this.state.hidden.find(({ slots }) => hasSlot(slots, slot));
     assert(slots !== undefined, "a hidden key is in hidden slots");
     if (slots.isUncounted) return;
@@ -143,6 +230,12 @@ export class ShardTable {
       const phase = slots.phase === "loading" ? "discarded" : slots.phase;
       this.updateHidden(slots, { counts, phase });
     }
+  }
+
+  /** Records a write of a tenant. A whole tenant's scripts and indexes move too, not only its keys. */
+  noteWrite(index: number, tenant: TenantId): void {
+    if (this.pausedMove === undefined || this.isSpread(tenant)) return;
+    this.noteChange(index, this.baseOf(tenant));
   }
 
   /** Records that the log entry `index` changes `slot`, or any slot if `slot` is omitted. */

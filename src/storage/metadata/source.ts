@@ -1,7 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { JsonSetting, type SettingsTable } from "./settings.ts";
+import type { TenantId } from "../databases.ts";
+import type { NamedTable } from "./named_table.ts";
+import { TenantState, TenantStates } from "./tenant_states.ts";
 
-/** The Redis or Valkey server that the cluster replicates from, and the replication progress. */
+/** The Redis or Valkey server that a tenant replicates from, and the replication progress. */
 export interface SourceState {
   /** Counts the REPLICAOF commands. Anything caused by an earlier one is ignored. */
   readonly run: number;
@@ -18,7 +20,7 @@ export interface SourceState {
    * - `connect`: there is no connection.
    * - `sync`: a full sync is being received.
    * - `connected`: commands are received.
-   * - `stopped`: `problem` keeps the cluster from following further.
+   * - `stopped`: `problem` keeps the tenant from following further.
    */
   readonly link: "connect" | "sync" | "connected" | "stopped";
   /** What is wrong; "" for nothing. */
@@ -27,8 +29,6 @@ export interface SourceState {
   readonly loads: number;
 }
 
-/** The name of the setting that holds the state. No CONFIG parameter has this name. */
-const SETTING_NAME = "\0source";
 const NO_SOURCE: SourceState = {
   run: 0,
   host: "",
@@ -41,28 +41,41 @@ const NO_SOURCE: SourceState = {
   loads: 0,
 };
 
+function isFollowing({ host }: SourceState): boolean {
+  return host !== "";
+}
+
 /**
- * The state of REPLICAOF. It is replicated, so each leader continues where the previous leader
- * stopped. It is stored as one of the settings.
+ * The state of a tenant's REPLICAOF. It is replicated, so each leader continues where the previous
+ * leader stopped. `isSet` tells whether REPLICAOF was ever used, including REPLICAOF NO ONE.
  */
-export class SourceTable extends JsonSetting<SourceState> {
-  constructor(settings: SettingsTable) {
-    super(settings, SETTING_NAME, NO_SOURCE);
-  }
-
-  /** Whether REPLICAOF was ever used, including REPLICAOF NO ONE. */
-  get isSet(): boolean {
-    return this.state !== NO_SOURCE;
-  }
-
-  /** Whether the cluster is a replica of another server. */
+export class SourceTable extends TenantState<SourceState> {
+  /** Whether the tenant is a replica of another server. */
   get isFollowing(): boolean {
-    return this.state.host !== "";
+    return isFollowing(this.state);
   }
 
-  /** The cluster has no source from now on. */
+  /** The source as `host port`; "" without one. */
+  get address(): Bytes {
+    return this.isFollowing ? `${this.state.host} ${this.state.port}` : "";
+  }
+
+  /** The tenant has no source from now on. */
   stopFollowing(): void {
     const { run, loads } = this.state;
     this.update({ ...NO_SOURCE, run: run + 1, loads });
+  }
+}
+
+/** The sources of all tenants. `active` has the tenants that follow one. */
+export class Sources extends TenantStates<SourceState, SourceTable> {
+  constructor(settings: NamedTable<Bytes>) {
+    super(settings, { name: "\0source", initial: NO_SOURCE, isActive: isFollowing }, SourceTable);
+  }
+
+  /** Whether a tenant is a replica of another server. */
+  isFollowing(tenant: TenantId): boolean {
+    const { active } = this;
+    return active.size > 0 && active.has(tenant);
   }
 }

@@ -1,8 +1,10 @@
-import { JsonSetting, type SettingsTable } from "./settings.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { NamedTable } from "./named_table.ts";
+import { TenantState, TenantStates } from "./tenant_states.ts";
 
-/** The position of the replication stream for Redis replicas, as of the last applied entry. */
+/** The position of a tenant's stream for Redis replicas, as of the last applied entry. */
 export interface StreamPosition {
-  /** Counts the streams. Each has a replication id of its own. */
+  /** Grows with each new stream, which has a replication id of its own. */
   readonly run: number;
   /** Whether entries add to the stream: a Redis replica reads it, or did recently. */
   readonly isOn: boolean;
@@ -21,19 +23,13 @@ export interface StreamPosition {
   readonly isIdle?: true;
 }
 
-/** The name of the setting that holds the position. No CONFIG parameter has this name. */
-const SETTING_NAME = "\0stream";
 const NO_STREAM: StreamPosition = { run: 0, isOn: false, offset: 0, db: -1, syncs: 0, usedAtMs: 0 };
 
 /**
  * The stream's offset is replicated state, so every node counts the same bytes for the same
  * entries, and a Redis replica can resume at another node.
  */
-export class StreamTable extends JsonSetting<StreamPosition> {
-  constructor(settings: SettingsTable) {
-    super(settings, SETTING_NAME, NO_STREAM);
-  }
-
+export class StreamTable extends TenantState<StreamPosition> {
   /** Whether a replica may be connected. It receives applied entries, so they must be durable. */
   get isFollowed(): boolean {
     const { isOn, isIdle } = this.state;
@@ -43,5 +39,24 @@ export class StreamTable extends JsonSetting<StreamPosition> {
   /** Starts a new stream, because the replicas' data can no longer be updated incrementally. */
   restart(): void {
     if (this.state.isOn) this.update({ run: this.state.run + 1, offset: 0, db: -1, syncs: 0 });
+  }
+
+  /** Ends the stream, if there is one. Each node then disconnects its replicas. */
+  end(): void {
+    if (this.state.isOn) this.update({ isOn: false });
+  }
+}
+
+/** The streams of all tenants. `active` has the tenants whose stream is on. */
+export class Streams extends TenantStates<StreamPosition, StreamTable> {
+  constructor(settings: NamedTable<Bytes>) {
+    const isActive = ({ isOn }: StreamPosition) => isOn;
+    super(settings, { name: "\0stream", initial: NO_STREAM, isActive }, StreamTable);
+  }
+
+  /** Whether a replica of any tenant may be connected. */
+  get isAnyFollowed(): boolean {
+    const { active } = this;
+    return active.size > 0 && active.values().some((tenant) => this.of(tenant).isFollowed);
   }
 }

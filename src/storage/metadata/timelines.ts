@@ -37,6 +37,11 @@ interface StoredTimelines {
 
 const INITIAL_TIMELINES: StoredTimelines = { starts: [[0, 0]], skippedVersions: 0 };
 
+/** A position that no log has reached at this Unix time. */
+export function positionAtTime(wallMs: number): number {
+  return Math.floor(Math.min(wallMs, WALL_MS_MAX)) * POSITIONS_PER_MS;
+}
+
 /**
  * Converts between the indexes of the log and the positions that clients see. Indexes and positions
  * are equal until entries are lost. A possible loss starts a new _timeline_: its entries reuse the
@@ -98,7 +103,7 @@ export class Timelines {
     assert(index > 0 && index <= ops.applied.index + 1, "a timeline starts within the log");
     const ms = Math.floor(Math.min(wallMs, WALL_MS_MAX));
     const lastPosition = this.positionOf(ops.applied.index);
-    const position = Math.max(lastPosition + POSITION_GAP, ms * POSITIONS_PER_MS);
+    const position = Math.max(lastPosition + POSITION_GAP, positionAtTime(wallMs));
     const kept = this.#stored.starts.filter(([first]) => first < index);
     this.#stored = {
       starts: [...kept, [index, position] as const].slice(-TIMELINES_MAX),

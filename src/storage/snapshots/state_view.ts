@@ -61,6 +61,12 @@ export class StateView {
     return this.ops.applied;
   }
 
+  /** Whether the tenant is whole, and lives on another shard. */
+  get isElsewhere(): boolean {
+    const { shards } = this.ops;
+    return !shards.isSpread(this.#tenant) && !shards.isHomeOf(this.#tenant);
+  }
+
   /** The tenant's databases with keys. */
   databases(): ViewedDatabase[] {
     return this.ops.databases(this.#tenant).map((db) => {

@@ -21,6 +21,7 @@ import {
   NOT_ADDED,
   OLDER_THAN_SHARDS,
   ownershipProblems,
+  proxyClientsUnserved,
   shardDetached,
   shardDown,
   shardsDiffer,
@@ -68,7 +69,8 @@ const BLOCKED: Member = { own: { snapshotSpace: SPACE, blockedSnapshot: SPACE } 
 const third = (member: Member) => factsOf([{}, {}, member]);
 const backup = (more: Partial<BackupStatus>, others: Member[] = []) =>
   factsOf([BACKS_UP, ...others], { status: { backup: { ...BACKUP, ...more } } });
-const source = (link: string) => factsOf(THREE, { source: { address: "r:1", link, problem: "" } });
+const source = (link: string) =>
+  factsOf(THREE, { sources: [{ address: "r:1", link, problem: "" }] });
 const keptIn = (folder: string) =>
   factsOf(THREE, { lostWrites: [{ node: 2, from: 5, to: 7, folder }] });
 const expires = (days: number, certificateNoticeMs?: number) =>
@@ -252,6 +254,11 @@ const CASES: readonly (readonly [string, HealthInput, string])[] = [
   ["a shard's copy", { ...third({}), shardProblems: [shardDetached(NO_SHARDS)] }, "shard_detached"],
   ["a future shard", ofShards(NOT_ADDED), "shard_not_added"],
   ["a shard from before it was added", ofShards(OLDER_THAN_SHARDS), "shard_not_added"],
+  [
+    "plain clients of a spread tenant",
+    ofShards(...proxyClientsUnserved(["shop"])),
+    "proxy_clients_unserved",
+  ],
   ["a shard that has not reported", ofShards(shardUnchecked("b")), "shard_unchecked"],
   [
     "shards with other flags",
@@ -271,13 +278,18 @@ const CASES: readonly (readonly [string, HealthInput, string])[] = [
   [
     "slots with two owners, and with none",
     ofShards(
-      ...ownershipProblems([{ id: "a", slots: [[0, 9]] }, { id: "b", slots: [[9, 99]] }], true),
+      ...ownershipProblems([{ id: "a", slots: [[0, 9]] }, { id: "b", slots: [[9, 99]] }], [
+        0,
+        16383,
+      ]),
     ),
     "slots_contested slots_unowned",
   ],
   [
     "released slots, which have an owner soon",
-    ofShards(...ownershipProblems([{ id: "a", slots: [[0, 9]], released: [[10, 16383]] }], true)),
+    ofShards(
+      ...ownershipProblems([{ id: "a", slots: [[0, 9]], released: [[10, 16383]] }], [0, 16383]),
+    ),
     "",
   ],
   [

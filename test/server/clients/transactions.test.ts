@@ -1,3 +1,5 @@
+import { NamedTable } from "../../../src/storage/metadata/named_table.ts";
+import { ShardTable } from "../../../src/storage/metadata/shards.ts";
 import { UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { expect, test } from "bun:test";
 import type { DataCommand, LocalCommand } from "../../../src/commands/command.ts";
@@ -17,7 +19,8 @@ import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 import { requestOf } from "../../../src/server/clients/request.ts";
 
 const openRunner = storedRunners();
-const ops = { shards: { isSharded: false }, work: new WorkMeter() } as DataContext["ops"];
+const shards = new ShardTable(new NamedTable("setting"));
+const ops = { shards, work: new WorkMeter() } as DataContext["ops"];
 
 test("a stale WATCH watches a key that has expired only by the clock", () => {
   const context: Partial<DataContext> = {
@@ -86,7 +89,7 @@ test("an abandoned EXEC that runs late does not release the session's next comma
     session.localBegins();
     const onGiveUp = () => {};
     session.onGiveUp = onGiveUp;
-    submitted.pop()!.run({ db: 0, isLocal: true, ops } as DataContext, ["EXEC"]);
+    submitted.pop()!.run({ db: 0, isLocal: true, ops, countReadKeys() {} } as never, ["EXEC"]);
     expect(session).toMatchObject({ localRunning: true, onGiveUp });
   }
 });

@@ -17,7 +17,8 @@ test("after replies of too many bytes an EXEC runs no more writes, from version 
     const command: DataCommand = { name: "eval", arity: -3, path: "write", run };
     const replies = new WrittenReplies();
     for (let i = 0; i < 5; i++) {
-      replies.run({ version, ops: { work: new WorkMeter() } } as DataContext, command, []);
+      const context = { version, ops: { work: new WorkMeter() }, countReadKeys() {} };
+      replies.run(context as unknown as DataContext, command, []);
     }
     expect([count, replies.all.length]).toEqual([runs, 5]);
     if (version === 2) expect((replies.all[4] as ErrorReply).text).toStartWith("ERR not carried");

@@ -23,7 +23,7 @@ beforeEach(() => {
   ops.setApplied({ ...NOTHING_APPLIED, version: 2, logTimeMs: NOW_MS });
   source = { isFollowing: false };
   session = new FakeSession();
-  noops = new Noops(ops, source);
+  noops = new Noops(ops, { isFollowing: () => source.isFollowing });
   ops.set(0, "lock", "mine", NO_EXPIRY);
 });
 

@@ -21,6 +21,19 @@ raftLogSuite("on SQLite's files", () => {
   return { driver, path, options: {}, remove: () => directory.remove() };
 });
 
+test("a limited read of many small appends ends early, so that it cannot stall a leader", () => {
+  const directory = temporaryDirectory();
+  const log = openRaftLog(driver, join(directory.path, "log.db"), { cacheBytes: 0 });
+  const [count, state] = [2500, { term: 1, votedFor: 1, commit: 0 }];
+  for (let index = 1; index <= count; index++) log.append([entry(index, 1, 10)], state);
+  const first = log.entries(1, count + 1, 2 ** 20)!;
+  expect(first.length).toBeWithin(1000, count);
+  const rest = log.entries(first.length + 1, count + 1, 2 ** 20)!;
+  expect([...first, ...rest].map(plain)).toEqual(log.entries(1, count + 1, Infinity)!.map(plain));
+  log.close();
+  directory.remove();
+});
+
 test("a second connection is kept out", () => {
   const directory = temporaryDirectory();
   const path = join(directory.path, "log.db");

@@ -121,6 +121,10 @@ export class ModelRedisOperations implements StateStorage {
     return this.find(db, key);
   }
 
+  findStored(db: number, key: Bytes): KeyRecord | undefined {
+    return this.find(db, key);
+  }
+
   idleSeconds(): number {
     return 0;
   }
@@ -318,17 +322,19 @@ export class ModelRedisOperations implements StateStorage {
     [this.#databases[dbA], this.#databases[dbB]] = [b, a];
   }
 
-  nextExpiryMs(): number {
+  nextExpiryMs(onlyDb?: number): number {
     let next = NO_EXPIRY;
-    for (const { keys } of this.#databases) {
+    for (const [db, { keys }] of this.#databases.entries()) {
+      if (db !== (onlyDb ?? db)) continue;
       for (const key of keys.values()) next = Math.min(next, dueAtMsOf(key));
     }
     return next;
   }
 
-  expired(timeMs: number, limit: number): readonly KeyName[] {
+  expired(timeMs: number, limit: number, onlyDb?: number): readonly KeyName[] {
     const due: { db: number; key: Bytes; id: number; dueAtMs: number }[] = [];
     for (const [db, { keys }] of this.#databases.entries()) {
+      if (db !== (onlyDb ?? db)) continue;
       for (const [key, found] of keys) {
         const dueAtMs = dueAtMsOf(found);
         if (dueAtMs <= timeMs) due.push({ db, key, id: found.id, dueAtMs });

@@ -10,7 +10,7 @@ import { type Decoded, encodeCommand, RespClient, RespError } from "../resp_clie
 import { Listeners, WAYS_IN } from "../ways_in.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 import { popUnread, untilField } from "./pops.ts";
-import { release, stallable } from "./stalled_log.ts";
+import { release, stallable, stallAppends } from "./stalled_log.ts";
 
 afterAll(cleanupAll);
 
@@ -205,7 +205,7 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
     const server = await startBalsa({ args, env: await stallable() });
     const other = await RespClient.open(server.port);
     await other.command("SET", "started", "1");
-    writeFileSync(join(server.data, "stall"), "");
+    await stallAppends(server);
     const reset = await popUnread(server.port, ["BLPOP", "jobs", LARGE, "0"]);
     await until(() => existsSync(join(server.data, "stalled")), "the first chunk");
     reset();

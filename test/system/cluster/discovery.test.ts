@@ -94,6 +94,9 @@ test(
         async () => (await ask("REPLICAS", "mymaster") as Decoded[]).length === 2,
         "both replicas",
       );
+      expect(await ask("GET-PRIMARY-ADDR-BY-NAME", "mymaster")).toEqual(address);
+      expect(await ask("PRIMARY", "mymaster")).toEqual(await ask("MASTER", "mymaster"));
+      expect(await ask("PRIMARIES")).toEqual(await ask("MASTERS"));
       expect(await ask("SENTINELS", "mymaster")).toHaveLength(2);
       await until(
         async () => String(await ask("CKQUORUM", "mymaster")).startsWith("OK 3 usable Sentinels"),

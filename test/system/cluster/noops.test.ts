@@ -65,7 +65,8 @@ test("no-op writes add no log entry on any node, and see the writes of others", 
   // A poll of a group renews the time at which its consumer was seen.
   const renewals = (performance.now() - startMs) / 1000;
   expect(after - before).toBeLessThan(OWN_ENTRIES_MAX + renewals);
-  expect(await info(clients[1], "keyspace_misses")).toBe(misses);
+  // As in Redis, only GETDEL counts as a read.
+  expect(Number(await info(clients[1], "keyspace_misses"))).toBe(Number(misses) + TIMES);
   expect(await info(clients[1], "cmdstat_lpop")).toStartWith(`calls=${TIMES},`);
   // What one node has acknowledged is found by a poll at any other.
   for (let i = 0; i < 30; i++) {

@@ -11,7 +11,7 @@ import {
 import { join } from "node:path";
 import { TestCluster } from "../cluster/cluster.ts";
 import { ask, untilField } from "../cluster/pops.ts";
-import { release, stallable } from "../cluster/stalled_log.ts";
+import { release, stallable, stallAppends } from "../cluster/stalled_log.ts";
 import { problemsAt } from "../damage/support.ts";
 import { cleanupAll, type Server, sleep, startBalsa, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
@@ -23,14 +23,13 @@ test("a node with a hung disk yields to the others, unless all disks hang", asyn
     args: ["--log-writer", "worker"],
     env: await stallable(),
   });
-  const stall = ({ data }: { data: string }) => writeFileSync(join(data, "stall"), "");
   // The second time, the same node is a follower.
   const [hung, other] = await cluster.leaderFirst();
   for (const job of ["first", "second"]) {
     const worker = await RespClient.open(hung.port);
     await worker.send("BRPOP jobs 0\r\n");
     await untilField(hung.port, "blocked_clients", 1);
-    stall(hung);
+    await stallAppends(hung);
     await other.command("LPUSH", "jobs", job);
     await worker.whenClosed();
     expect(await other.command("BRPOP", "jobs", "0")).toEqual(["jobs", job]);
@@ -45,7 +44,7 @@ test("a node with a hung disk yields to the others, unless all disks hang", asyn
 
   const leader = await cluster.leader();
   await cluster.converged();
-  cluster.nodes.forEach(stall);
+  await Promise.all(cluster.nodes.map(stallAppends));
   const written = ask(leader.port, "SET", "slow", "1");
   await sleep(4500);
   expect(await problemsAt(leader)).not.toContain("disk_stalled");
@@ -61,7 +60,7 @@ test("a node with a hung disk still answers after it has lost a peer", async () 
   // A leader has new records of its peers after each write, and stores them when one disconnects.
   const [hung, other] = await cluster.leaderFirst();
   await ask(hung.port, "SET", "k", "1");
-  writeFileSync(join(hung.data, "stall"), "");
+  await stallAppends(hung);
   const written = ask(hung.port, "SET", "k", "2").catch(() => {});
   await until(() => existsSync(join(hung.data, "stalled")), "the hung append");
   await other.kill9();

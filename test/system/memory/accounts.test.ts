@@ -10,9 +10,7 @@ import { connect as connectTls } from "node:tls";
 import { RespClient } from "../resp_client.ts";
 import { Network, startProxy } from "../proxy/harness.ts";
 import { TestCertificates } from "../cluster/certificates.ts";
-import { stallable } from "../cluster/stalled_log.ts";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { stallable, stallAppends } from "../cluster/stalled_log.ts";
 import { sample } from "../../sample.ts";
 
 const PRELOAD = fileURLToPath(new URL("live_bytes.ts", import.meta.url).href);
@@ -299,8 +297,8 @@ test("the memory of another node's subscriptions is in the account peers", async
 test("the memory of writes that wait for the disk is in the account writes", async () => {
   const args = ["--log-writer", "worker", "--request-timeout", "60s"];
   const server = await startBalsa({ ...OPTIONS, args, env: { ...ENV, ...await stallable() } });
-  const { live } = await growthOf(server, "writes", (visitor) => {
-    writeFileSync(join(server.data, "stall"), "");
+  const { live } = await growthOf(server, "writes", async (visitor) => {
+    await stallAppends(server);
     times(4, (at) => visitor.send(encoded([["SET", "key", text(at, 5 * MIB)]])));
   });
   expectTrue(live);

@@ -88,7 +88,7 @@ test("a search with a long definition or field gets a reply", async (client) => 
     ["b b b", ...words("FT.SEARCH i b HIGHLIGHT")],
     ["2", "DEL", "h", "j"],
     ["1", "HSET", "h", "x", filled("\x01", 5)],
-    ["memory", ...aggregate("GROUPBY 4 @x @x @x @x")],
+    ["memory", ...aggregate("LOAD 9 x AS a x AS b x AS c GROUPBY 4 @x @a @b @c")],
     ["may have", ...aggregate(`GROUPBY 0 REDUCE SUM 1 ${filled("@a")}`)],
     ["0", "HSET", "h", "x", filled("a\xff,", 1)],
     ["memory", ...aggregate(`APPLY format(${times(40, () => "split(@x)")}) AS x`)],

@@ -1,4 +1,4 @@
-/** A followed Redis 8.8 may send any write to the types that Balsa has. */
+/** A followed Redis 8.8 may send any write to the types that Balsa has, to any tenant. */
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
@@ -8,7 +8,8 @@ import { commands } from "../../../src/commands/table.ts";
 import { argvOf, parseRows, ROW_FILES } from "../../commands/recorded/rows.ts";
 import { cleanupAll, type Server, startBalsa, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
-import { caughtUp, contentsOf, infoOf } from "./contents.ts";
+import { issue } from "../tenants/logins.ts";
+import { caughtUp, contentsOf, type Endpoint, infoOf } from "./contents.ts";
 import { REDIS_8 } from "./peers.ts";
 import { makeCommands } from "../../compat/differential.ts";
 import { GROUPS } from "../../compat/generator.ts";
@@ -48,13 +49,17 @@ REDIS_8.describe("following Redis 8.8", () => {
   let balsa: Server;
   let source: Server;
   let from: RespClient;
+  let replicas: Endpoint[];
   beforeAll(async () => {
     [balsa, source] = await Promise.all([startBalsa({ http: false }), REDIS_8.start()]);
     from = await RespClient.open(source.port);
     const to = await RespClient.open(balsa.port);
     await to.command("REPLICAOF", "127.0.0.1", `${source.port}`);
+    const tenant = { port: balsa.port, password: await issue(to, "add shop") };
+    await to.pipeline([["TENANT", "USE", "shop"], ["REPLICAOF", "127.0.0.1", `${source.port}`]]);
     to.close();
-    await caughtUp(source.port, balsa.port);
+    replicas = [balsa.port, tenant];
+    for (const replica of replicas) await caughtUp(source.port, replica);
   });
   afterAll(cleanupAll);
 
@@ -71,19 +76,22 @@ REDIS_8.describe("following Redis 8.8", () => {
       await from.pipeline([["SELECT", "0"], ["FLUSHALL"], ...requests]);
       await from.command("EVAL", DELETE_EXPIRING, "0");
       const { master_repl_offset: offset } = await infoOf(source.port);
-      await until(async () => {
-        const info = await infoOf(balsa.port);
-        return info.master_link_state === "stopped" || +info.slave_repl_offset >= +offset;
-      }, "the end of the stream");
-      expect((await infoOf(balsa.port)).master_link_problem).toBeUndefined();
-      expect(await dataOf(balsa)).toEqual(await dataOf(source));
-      expect((await infoOf(source.port, "stats")).sync_full).toBe("1");
+      const expected = await dataOf(source.port);
+      for (const replica of replicas) {
+        await until(async () => {
+          const info = await infoOf(replica);
+          return info.master_link_state === "stopped" || +info.slave_repl_offset >= +offset;
+        }, "the end of the stream");
+        expect((await infoOf(replica)).master_link_problem).toBeUndefined();
+        expect(await dataOf(replica)).toEqual(expected);
+      }
+      expect((await infoOf(source.port, "stats")).sync_full).toBe("2");
     });
   }
 });
 
-async function dataOf({ port }: Server): Promise<unknown> {
-  return [...await contentsOf(port)].map(([name, facts]) => {
+async function dataOf(endpoint: Endpoint): Promise<unknown> {
+  return [...await contentsOf(endpoint)].map(([name, facts]) => {
     const [type, expiryMs, value] = facts as [string, number, unknown];
     return [name, type, Math.min(expiryMs, EXPIRY_MS_MAX), value];
   });

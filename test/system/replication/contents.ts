@@ -1,8 +1,17 @@
 import { type Decoded, RespClient } from "../resp_client.ts";
 import { until } from "../harness.ts";
+import { login } from "../tenants/logins.ts";
 
 /** A source that does not wait for more replicas before it begins a full sync. */
 export const AT_ONCE: readonly string[] = ["--repl-diskless-sync-delay", "0"];
+
+/** The port of a server, with a password if it needs one or for a tenant. */
+export type Endpoint = number | { readonly port: number; readonly password: string };
+
+export async function connect(endpoint: Endpoint): Promise<RespClient> {
+  if (typeof endpoint === "number") return await RespClient.open(endpoint);
+  return await login(endpoint.port, endpoint.password);
+}
 
 const READS: Readonly<Record<string, (key: string) => string[]>> = {
   string: (key) => ["GET", key],
@@ -18,11 +27,11 @@ const READS: Readonly<Record<string, (key: string) => string[]>> = {
  * their own.
  */
 export async function contentsOf(
-  port: number,
+  endpoint: Endpoint,
   databases = 16,
   expiryMs = 1,
 ): Promise<ReadonlyMap<string, Decoded>> {
-  const client = await RespClient.open(port);
+  const client = await connect(endpoint);
   const all = new Map<string, Decoded>();
   for (let db = 0; db < databases; db++) {
     const [, keys] = await client.pipeline([["SELECT", String(db)], ["KEYS", "*"]]);
@@ -63,10 +72,10 @@ function inOrder(type: string, value: Decoded): Decoded {
 
 /** The fields of INFO of a section. */
 export async function infoOf(
-  port: number,
+  endpoint: Endpoint,
   section = "replication",
 ): Promise<Record<string, string>> {
-  const client = await RespClient.open(port);
+  const client = await connect(endpoint);
   const text = String(await client.command("INFO", section));
   client.close();
   return Object.fromEntries(
@@ -75,7 +84,7 @@ export async function infoOf(
 }
 
 /** Waits until a replica is connected and has all that the source has sent. */
-export async function caughtUp(source: number, replica: number): Promise<void> {
+export async function caughtUp(source: Endpoint, replica: Endpoint): Promise<void> {
   await until(
     async () => {
       const [from, to] = await Promise.all([infoOf(source), infoOf(replica)]);

@@ -1,33 +1,10 @@
 import { afterAll, expect, test } from "bun:test";
 import { TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, sleep, startRedis, until } from "../harness.ts";
-import { RespClient } from "../resp_client.ts";
 import { AT_ONCE, caughtUp, contentsOf, infoOf } from "./contents.ts";
+import { write } from "./writer.ts";
 
 afterAll(cleanupAll);
-
-/** Writes that show in the data if one is lost, doubled or out of order, until `stop`. */
-async function write(port: number, writer: number, isStopped: () => boolean): Promise<number> {
-  const client = await RespClient.open(port);
-  let count = 0;
-  for (; !isStopped(); count++) {
-    await client.pipeline([
-      ["INCR", `counter ${writer}`],
-      ["RPUSH", `list ${writer}`, String(count)],
-      ["MULTI"],
-      ["DECR", "balance"],
-      ["INCR", `paid ${writer}`],
-      ["EXEC"],
-      ["SET", `key ${writer} ${count % 500}`, String(count)],
-      ["SPOP", `set ${writer}`],
-      ["SADD", `set ${writer}`, String(count), String(count + 1)],
-    ]);
-    // Unpaced, Redis gets far ahead of three nodes that share its processors.
-    await sleep(2);
-  }
-  client.close();
-  return count;
-}
 
 test("an application moves under load, with the leader killed amid it", async () => {
   const [redis, cluster] = await Promise.all([

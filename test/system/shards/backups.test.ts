@@ -5,7 +5,7 @@ import { listParts } from "../../../src/node/backups/shards_file.ts";
 import { runBalsa } from "../../cli/run_balsa.ts";
 import { backedUp } from "../backups/backed_up.ts";
 import { orThrow } from "../cluster/cluster.ts";
-import { cleanupAll, scratchDirectory, sleep, until } from "../harness.ts";
+import { cleanupAll, scratchDirectory, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import {
   backupFlags,
@@ -14,6 +14,7 @@ import {
   fill,
   idOf,
   KEYS,
+  now,
   restored,
   startCopies,
   startCopy,
@@ -27,13 +28,6 @@ let ids: string[];
 let port: string;
 let beforeShards: string;
 let beforeMistake: string;
-
-async function now(): Promise<string> {
-  await sleep(100);
-  const time = new Date().toISOString();
-  await sleep(100);
-  return time;
-}
 
 /** Runs a command on a shard, in the tenant. */
 async function inShop(shard: number, ...argv: string[]): Promise<unknown> {
@@ -53,6 +47,7 @@ beforeAll(async () => {
   await all.join();
   await all.spread();
   orThrow(await all.command("TENANT", "ADD", "shop"));
+  await all.spreadTenant("shop");
   for (const shard of [0, 1, 2]) await inShop(shard, "SET", all.keyOn(shard), "saved");
   await expectWhole(all);
   beforeMistake = await now();
@@ -145,7 +140,7 @@ test("keys and a tenant return to the shards that own them now", async () => {
   await expectWhole(all);
   await expect(balsa(...args, "--tenant", "shop", "--shard", ids[0])).rejects.toThrow("would lose");
   expect(await balsa(...args, "--tenant", "shop")).toContain("3 keys");
-  expect(await inShop(0, "GET", all.keyOn(1))).toBe("saved");
+  expect(await inShop(1, "GET", all.keyOn(1))).toBe("saved");
   expect(await inShop(2, "KEYS", "*")).toEqual([all.keyOn(2)]);
 }, 120_000);
 

@@ -74,12 +74,13 @@ test("a move raises the epochs, and a tenant that it takes above maxmemory evict
   const epoch = async () => Number(/my_epoch:(\d+)/.exec(`${await on(1, "CLUSTER INFO")}`)![1]);
   const line = "ADD cache maxmemory 1mb maxmemory-policy allkeys-lru";
   const password = await issue(await all.node(0).client(), line);
+  await all.spreadTenant("cache");
   const clients = await Promise.all([0, 1].map((shard) => login(all.node(shard).port, password)));
   const fill = "for i = 1, 150 do redis.call('SET', KEYS[1] .. i, string.rep('v', 4000)) end";
   await clients[0].command("EVAL", fill, "1", "{b}");
   await clients[1].command("EVAL", fill, "1", "{a}");
   const before = await epoch();
-  await all.move(0, 1, keySlot("b"));
+  await all.empty(0, 1);
   await all.settled();
   expect(await epoch()).toBeGreaterThan(before);
   expect(await clients[1].command("SET", "{a}new", "1")).toBe("OK");
@@ -89,8 +90,7 @@ test("a move raises the epochs, and a tenant that it takes above maxmemory evict
 
 test("the subscribers of a removed shard are closed", async () => {
   const subscriber = await subscribed(all.nodes[2].port, "news");
-  await all.move(1, 0, keySlot("b"));
-  await all.move(1, 0, 8192, 16383);
+  await all.empty(1, 0);
   const id = (await all.node(1).info())!.raft_cluster_id;
   await until(async () => await on(0, `RAFT.SHARD REMOVE ${id}`) === "OK", "the removal");
   await subscriber.whenClosed();

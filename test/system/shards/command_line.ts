@@ -1,3 +1,5 @@
+import { readFileSync } from "node:fs";
+import { RdbFileReader } from "../../../src/commands/rdb/file_reader.ts";
 import { type Ended, runBalsa } from "../../cli/run_balsa.ts";
 import { type ClusterNode, orThrow } from "../cluster/cluster.ts";
 
@@ -28,4 +30,12 @@ export async function fill(node: ClusterNode, count: number): Promise<void> {
 
 export function keyCounts(nodes: readonly ClusterNode[]): Promise<number[]> {
   return Promise.all(nodes.map(async (node) => Number(await node.command("DBSIZE"))));
+}
+
+/** The keys of RDB files, sorted, each after its database. */
+export function keysIn(paths: readonly string[]): string[] {
+  return paths.flatMap((path) => {
+    const reader = new RdbFileReader();
+    return [...reader.push(readFileSync(path, "latin1")), ...reader.end()];
+  }).flatMap((item) => item.kind === "key" ? `${item.db} ${item.key}` : []).sort();
 }

@@ -1,12 +1,21 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { dialogOf, httpPortOf, press, useBrowser } from "../../console/browser.ts";
 import { describeWith } from "../../machine.ts";
+import { issue } from "../tenants/logins.ts";
+import { succeeds } from "./command_line.ts";
+import { asTenant, furnish } from "./furnished.ts";
 import { ask, urlOf, WITH_HTTP } from "./http_support.ts";
 import { TestShards } from "./sharded.ts";
 
-// The first shard has the key b, and the second a.
+// The first shard has the key b, and the second has the key a and the tenant shop.
 let all: TestShards;
-beforeAll(async () => void (all = await TestShards.start(2, { args: WITH_HTTP })));
+let token: string;
+beforeAll(async () => {
+  all = await TestShards.start(2, { args: WITH_HTTP });
+  token = await asTenant(all.node(0), undefined, (admin) => issue(admin, "ADD shop"));
+  await asTenant(all.node(0), token, furnish);
+  await succeeds(all.node(0), `tenant move shop ${await all.idOf(1)}`);
+});
 afterAll(() => all.kill());
 
 /** The reply of the console's API, in RESP. */
@@ -35,6 +44,34 @@ test("an edit compares the version on the key's shard", async () => {
 
 describeWith("chromium")("the console", () => {
   const open = useBrowser();
+
+  test("shows where a tenant lives, and browses, searches and edits it from any node", async () => {
+    const [port, home] = [httpPortOf(all.node(0)), await all.idOf(1)];
+    const tenants = await open(port, "/tenants");
+    await tenants.getByRole("row", { name: new RegExp(`shop ${home} 4 `) }).waitFor();
+    const cluster = await open(port, "/cluster");
+    await cluster.getByRole("row", { name: new RegExp(`^${home} .* shop `) }).waitFor();
+
+    const page = await open(port, "/data/0/a");
+    // A node without a password shows no form for the token.
+    await page.evaluate(`sessionStorage.setItem("balsa.token", "${token}")`);
+    await page.reload();
+    await page.getByRole("textbox", { name: "Value" }).fill("new");
+    await press(page, "Save");
+    await page.getByRole("button", { name: "Undo" }).waitFor();
+    await press(page, "Rename");
+    await dialogOf(page).getByLabel("New name").fill("renamed");
+    await page.keyboard.press("Enter");
+    await page.locator(".tree").getByText("renamed").waitFor();
+    expect(await asTenant(all.node(1), token, (shop) => shop.command("GET", "renamed"))).toBe(
+      "new",
+    );
+    await page.getByRole("link", { name: "Search" }).click();
+    await page.getByText("kettle").waitFor();
+    await page.getByRole("link", { name: "Usage" }).click();
+    await page.getByRole("region", { name: "Data" }).getByText(home).waitFor();
+    expect(await page.getByRole("region", { name: "Data" }).textContent()).toContain("indexes1");
+  });
 
   test("edits the keys of another shard, and shows shards and moves", async () => {
     const node = all.node(0);

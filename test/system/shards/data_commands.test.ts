@@ -1,18 +1,17 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connectTo, type ServerAddress } from "../../../cli/client/server_address.ts";
 import { readEachShard } from "../../../cli/client/shards/each_shard.ts";
 import { routedPipeline } from "../../../cli/shards/key_router.ts";
 import { dialAs, ShardClients } from "../../../cli/client/shards/shard_clients.ts";
 import { keySlot } from "../../../src/base/slots.ts";
-import { RdbFileReader } from "../../../src/commands/rdb/file_reader.ts";
 import { RdbFileWriter } from "../../../src/commands/rdb/file_writer.ts";
 import { withFooter } from "../../../src/commands/rdb/footer.ts";
 import { writeLength, writeString } from "../../../src/commands/rdb/writer.ts";
 import type { ClusterNode } from "../cluster/cluster.ts";
 import { cleanupAll, scratchDirectory } from "../harness.ts";
-import { balsa, fails, succeeds } from "./command_line.ts";
+import { balsa, fails, keysIn, succeeds } from "./command_line.ts";
 import { TestShards } from "./sharded.ts";
 
 const LIBRARY = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
@@ -38,13 +37,6 @@ function dump(prefix: string, count: number, value = "\0\x01v"): string {
   return path;
 }
 
-function keysIn(paths: readonly string[]): string[] {
-  return paths.flatMap((path) => {
-    const reader = new RdbFileReader();
-    return [...reader.push(readFileSync(path, "latin1")), ...reader.end()];
-  }).flatMap((item) => item.kind === "key" ? `${item.db} ${item.key}` : []).sort();
-}
-
 test("import routes several dumps, and export and scans cover all shards", async () => {
   const dumps = [dump("x", 600), dump("y", 100), dump("z", 100)];
   expect(await succeeds(a, `import ${dumps[0]} ${dumps[1]}`)).toMatch(
@@ -66,12 +58,13 @@ test("import routes several dumps, and export and scans cover all shards", async
 
 test("a tenant's large collections are imported in parts, counted and exported", async () => {
   const { password } = JSON.parse(await succeeds(b, "tenant add shop --max-work 5 --json"));
+  await all.spreadTenant("shop");
   const list = "\x01" + writeLength(500) + writeString("element").repeat(500);
   const dumps = [dump("list", 4, list), dump("{}list", 4, list)];
   await succeeds(a, `import ${dumps[0]} --tenant shop`);
   await succeeds(a, `import ${dumps[1]} -a ${password}`);
   expect((await b.info("commandstats"))!.cmdstat_renamenx).toBeDefined();
-  expect(await succeeds(a, "tenant list")).toMatch(/shop +16 /);
+  expect(await succeeds(a, "tenant list")).toMatch(/shop +spread +16 /);
   for (const flags of ["--tenant shop", `-a ${password}`]) {
     const path = join(scratchDirectory(), "shop.rdb");
     await succeeds(a, `export ${path} --allow-non-atomic ${flags}`);

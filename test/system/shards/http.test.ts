@@ -131,8 +131,9 @@ test("users, their tokens and read-only tokens have the same permissions everywh
   expect(await onEach("ACL USERS")).toEqual(Array(3).fill(["default"]));
 });
 
-test("a tenant has its own keys on all shards, and its usage is summed", async () => {
+test("a spread tenant has its own keys on all shards, and its usage is summed", async () => {
   const { token } = (await post(all.node(1), "/tenants", { name: "shop" })).json;
+  await all.spreadTenant("shop");
   await run("SET a outside");
   for (const key of "abc") await run(`SET ${key} 1`, as(token));
   expect(await run("INFO keyspace", as(token))).toContain("db0:keys=3,");

@@ -117,17 +117,17 @@ test("the change feed and SCAN, from one shard to two and back", async () => {
   const keys = await fill(all.node(0), 100);
   const stream = await get(0, "/changes");
   await all.join();
+  await all.spread();
   expect(await stream.text()).toMatch(/event: dropped\ndata: .*several shards/);
   const statuses = ["/changes", "/backup", "/ready", "/health"].map(async (path) =>
     (await get(1, path)).status
   );
   expect(await Promise.all(statuses)).toEqual([409, 409, 200, 200]);
-  await all.spread();
   const during = await get(0, "/metrics");
   expect((await during.text()).match(/^balsa_shard_slots\S+ 8192$/gm)).toHaveLength(2);
   const [cursor] = await ask(all.node(0), "SCAN 0") as [string];
 
-  await all.move(1, 0, 8192, 16_383);
+  await all.empty(1, 0);
   const { shards } = await (await get(0, "/shards")).json();
   orThrow(await all.node(0).command("RAFT.SHARD", "REMOVE", shards[1].id));
   const [, rest] = await ask(all.node(0), `SCAN ${cursor} COUNT 1000`) as [string, string[]];

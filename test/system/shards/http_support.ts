@@ -1,11 +1,30 @@
 import { Redis } from "@upstash/redis";
 import type { ClusterNode } from "../cluster/cluster.ts";
+import { type Answer, ask as request } from "../http_client.ts";
 
 export const TOKEN = "admin";
 export const WITH_HTTP: readonly string[] = ["--http-port", "auto"];
 
 export function urlOf(node: ClusterNode): string {
   return [...node.output.matchAll(/http:\/\/127\.0\.0\.1:\d+/g)].at(-1)![0];
+}
+
+export function portOf(node: ClusterNode): number {
+  return Number(new URL(urlOf(node)).port);
+}
+
+export function bearer(token: string): Record<string, string> {
+  return { Authorization: `Bearer ${token}` };
+}
+
+/** Posts JSON to the HTTP port of a node or a proxy. */
+export function postTo(
+  port: number,
+  path: string,
+  body: unknown,
+  headers: Record<string, string>,
+): Promise<Answer> {
+  return request(port, path, { method: "POST", body: JSON.stringify(body), headers });
 }
 
 /** The SDK without its retries, which would hide a failure. */

@@ -85,6 +85,7 @@ test("each type moves with its times, in any database, there and back", async ()
   ].map((line) => line.split(" "));
   const expected = (await (await all.node(0).client()).pipeline(reads)).map(orThrow);
   await all.join();
+  expect(await on(0, "RAFT.SHARD SPREAD default")).toBe("OK");
   for (const [from, to] of [[0, 1], [1, 0]]) {
     await all.move(from, to, 0, 16_383);
     expect([await on(from, "DBSIZE"), await on(from, "KEYS *"), await on(from, "RANDOMKEY")])
@@ -110,6 +111,7 @@ test("keys are invisible while they arrive, and a cancelled move leaves none", a
   all = await TestShards.separate(2);
   await fill(60_000);
   await all.join();
+  expect(await on(0, "RAFT.SHARD SPREAD default")).toBe("OK");
   await all.beginMove(0, 1, 0, 16_383);
   await until(async () => (await status(1)).shards[1].bytes! > 0, "the first keys");
   all.node(0).signal("SIGSTOP");
@@ -180,14 +182,17 @@ test("a new shard takes over users, tenants, functions and settings; the last on
       "FT.CREATE i SCHEMA f TEXT",
     ]
   ) await on(0, line);
-  expect(await add(1)).toContain("search indexes");
-  await on(0, "FT.DROPINDEX i");
   await on(1, "SET left over");
   expect(await add(1)).toContain("not empty");
   expect(await on(0, "MSET a 1 b 2")).toBe("OK");
   await on(1, "FLUSHALL");
   await add(1);
   await add(2, 1);
+  // A program for Redis Cluster moves single slots, which spreads the default tenant.
+  const migrate = `CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE ${await on(1, "CLUSTER MYID")}`;
+  expect(await on(0, migrate)).toContain("search indexes");
+  await on(0, "FT.DROPINDEX i");
+  await all.move(0, 1, keySlot("a"));
   expect([
     await on(2, "FCALL f 0"),
     await on(2, "ACL USERS"),
@@ -203,8 +208,8 @@ test("a new shard takes over users, tenants, functions and settings; the last on
     return replies.map(textOf);
   };
   expect(await inTenant(0, "SET", "a", "its own")).toEqual(["OK", "OK"]);
-  await all.move(0, 1, keySlot("a"));
-  expect(await inTenant(1, "GET", "a")).toEqual(["OK", "its own"]);
+  await all.spreadTenant("two");
+  expect(await inTenant(2, "GET", "a")).toEqual(["OK", "its own"]);
 
   expect((await status()).problems).toEqual([]);
   await on(2, "ACL DELUSER ann");
@@ -217,7 +222,8 @@ test("a new shard takes over users, tenants, functions and settings; the last on
 
   const [first, , third] = (await status()).shards;
   expect(await on(0, `RAFT.SHARD REMOVE ${first.id}`)).toContain("has slots");
-  for (const [from, to] of first.slots) await all.move(0, 1, from, to);
+  await all.empty(0, 1);
+  await all.empty(2, 1);
   expect(await on(0, `RAFT.SHARD REMOVE ${first.id}`)).toBe("OK");
   expect(await on(1, "MGET a b")).toStartWith("CROSSSLOT");
   expect(await on(1, `RAFT.SHARD REMOVE ${third.id}`)).toBe("OK");

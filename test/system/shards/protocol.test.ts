@@ -80,10 +80,10 @@ test.each([
 });
 
 test.each([
-  ["FT.CREATE i SCHEMA f TEXT", "only one of them"],
-  ["SEARCH.LISTINDEXES", "only one of them"],
-  ["TS.MRANGE - + FILTER a=b", "only one of them"],
-  ["TS.QUERYINDEX a=b", "only one of them"],
+  ["FT.CREATE i SCHEMA f TEXT", "only one of several shards"],
+  ["SEARCH.LISTINDEXES", "only one of several shards"],
+  ["TS.MRANGE - + FILTER a=b", "only one of several shards"],
+  ["TS.QUERYINDEX a=b", "only one of several shards"],
   ["SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "use a Redis Cluster client"],
   ["REPLICAOF 127.0.0.1 1", "balsa import"],
   ["PSYNC ? -1", "balsa export"],

@@ -149,6 +149,7 @@ test("lost shards without slots are removed, also the first one", async () => {
   await all.join();
   await all.move(0, 1, 0, 16000);
   await all.move(0, 3, 16001, 16383);
+  await all.empty(0, 1);
   await all.settled();
   const [otherId, emptyId] = [await idOf(other), await idOf(empty)];
   await Promise.all([first.kill9(), empty.kill9(), other.kill9()]);

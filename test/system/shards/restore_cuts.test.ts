@@ -15,7 +15,10 @@ import { SHARD_NAME } from "../../../src/server/features/shards/shard_command.ts
 import { type ShardState, slotsOf } from "../../../src/storage/metadata/shard_state.ts";
 import { backedUp } from "../backups/backed_up.ts";
 import { orThrow } from "../cluster/cluster.ts";
-import { cleanupAll, scratchDirectory } from "../harness.ts";
+import { cleanupAll, scratchDirectory, until } from "../harness.ts";
+import { issue } from "../tenants/logins.ts";
+import { succeeds } from "./command_line.ts";
+import { asTenant, furnish, FURNISHED_KEYS } from "./furnished.ts";
 import { backupFlags, expectWhole, fill, idOf, KEYS } from "./restored.ts";
 import { TestShards } from "./sharded.ts";
 
@@ -31,6 +34,8 @@ let options: Pick<RestoreOptions, "objects" | "driver" | "logger">;
 let ids: string[];
 /** A gives slots to B, which gives them to C and is removed. */
 let a: Point[], b: Point[], c: Point[];
+/** Then A gives a whole tenant to C. */
+let tenantSource: Point[], tenantTarget: Point[];
 
 beforeAll(async () => {
   const location = scratchDirectory();
@@ -41,17 +46,26 @@ beforeAll(async () => {
   await fill(all);
   await all.join();
   await all.move(0, 1, 0, 8000);
-  orThrow(await all.command("TENANT", "ADD", "shop"));
+  const password = await asTenant(all.node(0), undefined, (admin) => issue(admin, "ADD shop"));
   await all.move(1, 2, 0, 8000);
   await expectWhole(all);
   orThrow(await all.command("RAFT.SHARD", "REMOVE", ids[1]));
+  await asTenant(all.node(0), password, furnish);
+  const lastIndexes = await Promise.all(all.nodes.map(backedUp));
+  await succeeds(all.node(0), `tenant move shop ${ids[2]}`);
+  await until(async () => !(await all.status()).shards[0].isPurging, "the purge");
   await Promise.all(all.nodes.map(backedUp));
   await all.kill();
-  [a, b, c] = await Promise.all(ids.map(pointsOf));
+  [a, b, c] = await Promise.all(ids.map((id, at) => pointsOf(id, { index: lastIndexes[at] })));
+  [tenantSource, tenantTarget] = await Promise.all(
+    [0, 2].map(async (at) =>
+      (await pointsOf(ids[at], "latest")).filter(({ index }) => index >= lastIndexes[at])
+    ),
+  );
 }, 120_000);
 afterAll(cleanupAll);
 
-async function pointsOf(cluster: string): Promise<Point[]> {
+async function pointsOf(cluster: string, until: RestoreOptions["until"]): Promise<Point[]> {
   const points: Point[] = [];
   let step = "nothing";
   const note = ({ ops }: NewDirectory["storage"]) =>
@@ -59,7 +73,7 @@ async function pointsOf(cluster: string): Promise<Point[]> {
   await restoreMoment({
     ...options,
     cluster,
-    until: "latest",
+    until,
     path: scratchDirectory(),
     observer: {
       isIdle: true,
@@ -68,7 +82,7 @@ async function pointsOf(cluster: string): Promise<Point[]> {
         const steps = (kind === "normal" ? decodeBatch(data).segments : [])
           .flatMap(({ commands }) => commands)
           .flatMap(({ argv: [name, step] }) => name === SHARD_NAME && step ? [step] : [])
-          .filter((name) => !/learn|adopt|down/.test(name));
+          .filter((name) => !/learn|adopt|down|share|spread/.test(name));
         if (steps.length === 0) return;
         note(storage);
         step = steps.join();
@@ -90,8 +104,8 @@ function between(points: readonly Point[], first: string, last: string): Point[]
   );
 }
 
-/** Expects each slot and key exactly once. Returns the owner of slot 0, and the rewound shards. */
-async function restoreAt(...points: Point[]): Promise<{ owner: number; rewound: number[] }> {
+/** Restores each shard up to its point. Returns the new directories, and the rewound shards. */
+async function restoreCuts(points: readonly Point[]) {
   const path = join(scratchDirectory(), "restored");
   const rewound: number[] = [];
   const upTo = (cluster: string, index: number, to: Pick<RestoreOptions, "path">) =>
@@ -104,6 +118,12 @@ async function restoreAt(...points: Point[]): Promise<{ owner: number; rewound: 
       return upTo(from, index, to);
     },
   }, { ...options, path });
+  return { path, shards, rewound };
+}
+
+/** Expects each slot and key exactly once. Returns the owner of slot 0, and the rewound shards. */
+async function restoreAt(...points: Point[]): Promise<{ owner: number; rewound: number[] }> {
+  const { path, shards, rewound } = await restoreCuts(points);
   const cut = points.map(({ step }) => step).join(" / ");
   const keys: string[] = [];
   const shared = new Set<string>();
@@ -133,7 +153,7 @@ test("each step of the source, with each step of the target", async () => {
   const sources = [a[0], ...between(a, "queue", "purged")];
   const targets = between(b, "nothing", "own");
   expect(sources.map(({ step }) => step).join()).toMatch(/queue,start,pause,release.*purged/);
-  expect(targets.map(({ step }) => step).join()).toMatch(/join,begin,load,load.*own/);
+  expect(targets.map(({ step }) => step).join()).toMatch(/join,define,begin,load,load.*own/);
   for (const source of sources) {
     for (const target of targets) {
       const isReleased = source.index >= after(a, "release").index;
@@ -144,6 +164,39 @@ test("each step of the source, with each step of the target", async () => {
           : 0,
         rewound: isReleased && !hasAllKeys(target) ? [0] : [],
       });
+    }
+  }
+}, 120_000);
+
+test("each step of a tenant's move leaves all of the tenant on one shard", async () => {
+  expect(tenantSource.map(({ step }) => step).join()).toMatch(/queue,start,pause,release.*purged/);
+  expect(tenantTarget.map(({ step }) => step).join()).toMatch(/begin,load,load.*own/);
+  const whole = { keys: [...FURNISHED_KEYS], libraries: 1, scripts: 1, indexes: 1 };
+  const nothing = { keys: [], libraries: 0, scripts: 0, indexes: 0 };
+  for (const source of tenantSource) {
+    for (const target of tenantTarget) {
+      const { path, shards } = await restoreCuts([source, b.at(-1)!, target]);
+      const parts: object[] = [];
+      for (const shard of shards) {
+        await NewDirectory.reopen({ path: shard.path, driver: "auto" }, ({ storage }) => {
+          const { tenants, libraries, scripts, search } = storage.metadata;
+          const keys = [...savedKeys(storage, "*", undefined, tenants.find("shop")!.id)];
+          return Promise.resolve(
+            void parts.push({
+              keys: keys.map(({ db, key }) => `${db} ${key}`).sort(),
+              libraries: libraries.rows.length,
+              scripts: scripts.scripts.length,
+              indexes: search.all.length,
+            }),
+          );
+        });
+      }
+      rmSync(path, { recursive: true });
+      const hasMoved = target === tenantTarget.at(-1) ||
+        (target.state.hidden[0]?.phase === "complete" &&
+          source.index >= after(tenantSource, "release").index);
+      const cut = `${source.step} / ${target.step}`;
+      expect([cut, parts]).toEqual([cut, hasMoved ? [nothing, whole] : [whole, nothing]]);
     }
   }
 }, 120_000);

@@ -7,7 +7,7 @@ import type { ShardsStatus } from "../../../src/commands/shards_view.ts";
 import { runBalsa } from "../../cli/run_balsa.ts";
 import { FAST } from "../backups/backed_up.ts";
 import { type ClusterNode, orThrow, TestCluster } from "../cluster/cluster.ts";
-import { scratchDirectory, until } from "../harness.ts";
+import { scratchDirectory, sleep, until } from "../harness.ts";
 import { TestShards } from "./sharded.ts";
 
 export const KEYS: readonly string[] = Array.from({ length: 60 }, (_, at) => `key:${at}`).sort();
@@ -18,6 +18,14 @@ export function backupFlags(location: string): string[] {
 
 export async function fill(all: TestShards, value = "saved"): Promise<void> {
   for (const key of KEYS) orThrow(await all.command("SET", key, value));
+}
+
+/** The present time, with a pause in the writes around it. */
+export async function now(): Promise<string> {
+  await sleep(100);
+  const time = new Date().toISOString();
+  await sleep(100);
+  return time;
 }
 
 export async function idOf(node: ClusterNode): Promise<string> {

@@ -35,12 +35,13 @@ describe("a cluster grows and shrinks", () => {
     expect(await fails(a, "shard remove 1")).toContain("names no shard");
   });
 
-  test("add takes a client or a peer port, warns once, and can be repeated", async () => {
-    expect(await succeeds(a, `shard add 127.0.0.1:${b.port}`)).toContain("cross-slot");
-    expect(await succeeds(b, `shard add ${c.address}`)).not.toContain("cross-slot");
+  test("add takes a client or a peer port, and can be repeated", async () => {
+    expect(await succeeds(a, `shard add 127.0.0.1:${b.port}`)).toContain("was added");
+    expect(await succeeds(b, `shard add ${c.address}`)).toContain("was added");
     expect(await succeeds(a, `shard add ${b.address}`)).toContain("already");
     expect(await succeeds(b, `healthcheck --data ${b.data}`)).toBe("healthy\n");
-    expect(await succeeds(c, "shard rebalance --dry-run")).toContain("2/2 would move");
+    expect(await succeeds(c, "shard rebalance --dry-run"))
+      .toMatch(/would spread the default tenant.*would move 54\d\d slots/s);
     expect(await slotCounts(c, " --check")).toEqual([16384, 0, 0]);
   });
 
@@ -102,8 +103,9 @@ describe("a cluster grows and shrinks", () => {
   });
 
   test("no command hides a shard that is down", async () => {
-    await c.kill9();
     await a.command("TENANT", "ADD", "shop");
+    await succeeds(a, "tenant spread shop");
+    await c.kill9();
     expect(await fails(a, "status")).toContain("[shard_down]");
     expect(await fails(a, "verify")).toContain("2 of 3 shards");
     expect(await fails(a, "cli ACL DELUSER ann")).toContain("UNKNOWN Not all shards");
@@ -135,7 +137,7 @@ describe("balsa", () => {
     const value = "v".repeat(200_000);
     for (let i = 0; i < 200; i++) await leader.command("SET", `key:${i}`, value);
     await all.join();
-    const args = ["shard", "rebalance", "-p", `${leader.port}`];
+    const args = ["shard", "rebalance", "--yes", "-p", `${leader.port}`];
     const first = startBalsa(args);
     await until(async () => (await all.lastMove(0)).state !== undefined, "a move");
     first.kill("SIGKILL");

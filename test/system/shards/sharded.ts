@@ -1,4 +1,7 @@
-import { keySlot, SLOTS } from "../../../src/base/slots.ts";
+import { hasEnded, type Move } from "../../../src/storage/metadata/shard_state.ts";
+import type { ShardsStatus } from "../../../src/commands/shards_view.ts";
+import { shortShardId } from "../../../src/base/placement.ts";
+import { hasSlot, keySlot, type SlotRange, SLOTS } from "../../../src/base/slots.ts";
 import { type ClusterNode, type ClusterOptions, orThrow, TestCluster } from "../cluster/cluster.ts";
 import { until } from "../harness.ts";
 import { type Decoded, RespError } from "../resp_client.ts";
@@ -42,6 +45,47 @@ export class TestShards {
     await this.settled();
   }
 
+  /** Spreads a tenant, and gives each shard the same hash slots of it as `spread` does. */
+  async spreadTenant(name: string): Promise<void> {
+    orThrow(await this.node(0).command("RAFT.SHARD", "SPREAD", name));
+    const { shards, tenants } = await this.status();
+    const base = tenants!.find((each) => each.name === name)!.block * SLOTS;
+    const from = shards.findIndex(({ allSlots }) => hasSlot(allSlots!, base));
+    const start = (shard: number) => base + Math.floor(shard * SLOTS / this.shards.length);
+    for (const to of this.shards.keys()) {
+      if (to !== from) await this.#moveSlots(from, to, [[start(to), start(to + 1) - 1]]);
+    }
+  }
+
+  /** Moves a whole tenant, without the time that the command line takes to start. */
+  async moveTenant(name: string, from: number, to: number): Promise<void> {
+    const base = (await this.status(from)).tenants!.find((each) => each.name === name)!.block *
+      SLOTS;
+    await this.#moveSlots(from, to, [[base, base + SLOTS - 1]]);
+  }
+
+  /** Moves the slots of all tenants, also of future ones. */
+  async empty(from: number, to: number): Promise<void> {
+    const id = await this.idOf(from);
+    const { allSlots } = (await this.status(from)).shards.find((each) => each.id.startsWith(id))!;
+    if (allSlots!.length > 0) await this.#moveSlots(from, to, allSlots!);
+  }
+
+  async status(shard = 0): Promise<ShardsStatus> {
+    return JSON.parse(String(orThrow(await this.node(shard).command("RAFT.SHARD", "STATUS"))));
+  }
+
+  async #moveSlots(from: number, to: number, slots: readonly SlotRange[]): Promise<void> {
+    const source = this.node(from);
+    const target = (await this.node(to).info())!.raft_cluster_id;
+    orThrow(await source.command("RAFT.SHARD", "MOVE", target, ...slots.flat().map(String)));
+    const lastMove = async (): Promise<Move> =>
+      JSON.parse(String(await source.command("RAFT.SHARD", "MOVES"))).at(-1);
+    await until(async () => hasEnded(await lastMove()), "the end of a move");
+    const move = await lastMove();
+    if (move.phase !== "success") throw new Error(JSON.stringify(move));
+  }
+
   get nodes(): ClusterNode[] {
     return this.shards.flatMap(({ nodes }) => nodes);
   }
@@ -49,6 +93,11 @@ export class TestShards {
   /** A running node of a shard. */
   node(shard: number): ClusterNode {
     return this.shards[shard].nodes.find(({ isRunning }) => isRunning)!;
+  }
+
+  /** The short ID by which the command line names a shard. */
+  async idOf(shard: number): Promise<string> {
+    return shortShardId((await this.node(shard).info())!.raft_cluster_id);
   }
 
   async beginMove(from: number, to: number, first: number, last = first): Promise<void> {

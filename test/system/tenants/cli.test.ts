@@ -1,5 +1,6 @@
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { connect, createServer } from "node:net";
+import { testWith } from "../../machine.ts";
 import { runBalsa } from "../../cli/run_balsa.ts";
 import {
   balsaCommand,
@@ -34,7 +35,7 @@ test("adds, changes, lists and removes a tenant, across a restart", async () => 
   expect(added).toEqual({
     code: 0,
     stderr: "",
-    stdout: `redis://:${password}@127.0.0.1:${node.port}\n` +
+    stdout: `redis://default:${password}@127.0.0.1:${node.port}\n` +
       `UPSTASH_REDIS_REST_URL=http://127.0.0.1:${node.httpPort}\n` +
       `UPSTASH_REDIS_REST_TOKEN=${password}\n`,
   });
@@ -98,7 +99,7 @@ test("warns of a cluster without a password or an HTTP listener", async () => {
   expect(stderr).toMatch(/no administrator password.*\n.*no HTTP listener/);
 });
 
-test("prints the advertised host, and with TLS the verified one", async () => {
+test("prints the advertised host, also with TLS", async () => {
   const [folder, port, https] = [scratchDirectory(), await freePort(), await freePort()];
   await succeeds(runBalsa(["certs", "--out", folder, "--host", "localhost,127.0.0.1"]));
   const flags = `--host 0.0.0.0 --advertise localhost --tls-port ${port} --https-port ${https} ` +
@@ -113,10 +114,35 @@ test("prints the advertised host, and with TLS the verified one", async () => {
   expect(rest).toEqual({
     ok: true,
     name: "shop",
-    url: `rediss://:${password}@127.0.0.1:${port}`,
-    restUrl: `https://127.0.0.1:${https}`,
+    url: `rediss://default:${password}@localhost:${port}`,
+    restUrl: `https://localhost:${https}`,
     token: password,
   });
+});
+
+test("prints the verified host if the certificate is not for the advertised one", async () => {
+  const [folder, port] = [scratchDirectory(), await freePort()];
+  await succeeds(runBalsa(["certs", "--out", folder, "--host", "localhost,127.0.0.1"]));
+  const flags = `--host 0.0.0.0 --advertise 127.0.0.7 --tls-port ${port} ` +
+    `--tls-cert-file ${folder}/localhost.pem --tls-key-file ${folder}/localhost.key`;
+  const node = await startBalsa({ args: [...PROTECTED, ...flags.split(" ")] });
+  const { stdout } = await balsa({ port }, `tenant add shop --tls --cacert ${folder}/ca.pem`);
+  expect(stdout).toContain(`@127.0.0.1:${port}\n`);
+  // The request of a reverse proxy names a loopback host.
+  const headers = { Authorization: `Bearer ${PROTECTED[1]}` };
+  const init = { method: "POST", headers, body: '{"name":"blog"}' };
+  const response = await fetch(`http://127.0.0.1:${node.httpPort}/tenants`, init);
+  expect((await response.json()).url).toEndWith(`@127.0.0.7:${port}`);
+});
+
+testWith("redis-cli")("redis-cli reaches the tenant by the printed URL", async () => {
+  const node = await startBalsa();
+  const [url] = (await runBalsa(["tenant", "add", "shop", "-p", `${node.port}`])).stdout.split(
+    "\n",
+  );
+  const cli = (...args: string[]) => Bun.spawnSync(["redis-cli", ...args]).stdout.toString();
+  expect(cli("-u", url, "SET", "k", "v")).toBe("OK\n");
+  expect([cli("-u", url, "DBSIZE"), cli("-p", `${node.port}`, "DBSIZE")]).toEqual(["1\n", "0\n"]);
 });
 
 test("names the remedy for a lost reply", async () => {

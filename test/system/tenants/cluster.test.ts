@@ -65,6 +65,8 @@ test("tenants work on every node, through a failover and on a new member", async
       ["idempotent once 600000 incr once", 1],
     ]);
   }
+  // The configuration is part of the state, and must not change while the nodes stop.
+  await until(async () => (await leader.info())?.raft_voters === "4", "the new member's promotion");
   await cluster.converged();
   await cluster.stop();
   equalStates(cluster.nodes);
@@ -144,5 +146,5 @@ test("a replica that speaks Redis's protocol gets nothing of a tenant", async ()
     await until(async () => await run(reader, "get last") === phase, "the replica has it");
     await expectReplies(reader, [["dbsize", 2], ["function list", []]]);
   }
-  expect(await run(reader, "tenant add x")).toMatch(/REPLICAOF NO ONE/);
+  expect(await run(reader, "tenant add x")).toContain("password");
 });

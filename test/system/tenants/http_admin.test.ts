@@ -64,7 +64,7 @@ test("metrics label at most 100 tenants, and their counters never fall", async (
 test("an administrator adds, lists, changes, rotates, revokes and removes", async () => {
   const { status, json } = await admin.ask("POST /tenants", { name: "shop", maxmemory: "2mb" });
   const { token } = json as TenantCredentials;
-  const url = `redis://:${token}@127.0.0.1:${cluster.nodes[0].port}`;
+  const url = `redis://default:${token}@127.0.0.1:${cluster.nodes[0].port}`;
   expect([status, json]).toEqual([201, { name: "shop", password: token, url, token }]);
   const first = new Caller(admin.port, token);
   await first.run("SET k v");

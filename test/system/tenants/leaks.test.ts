@@ -172,6 +172,8 @@ test("no command shows or changes anything of another tenant, or of the default 
     prober ??= await login(port, passwords[2]);
     // Inside a transaction, no command blocks.
     const mayBlock = /^(b[lrz]|wait)/.test(argv[0]);
+    // These start a stream. replication/tenants.test.ts checks what a tenant's replica receives.
+    if (/^p?sync$/.test(argv[0])) continue;
     const replies = await prober.pipeline(mayBlock ? [["multi"], argv, ["exec"]] : [argv]);
     expect([
       argv,

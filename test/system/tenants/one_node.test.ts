@@ -75,7 +75,6 @@ test("bad input is refused, and changes nothing", async () => {
     ["tenant rotate nobody", /No such tenant/],
     ["tenant replace taken taken", /itself/],
     ["tenant replace taken nobody", /No such tenant/],
-    [`replicaof 127.0.0.1 ${server.port}`, /with tenants cannot follow/],
     ["tenant list", before],
   ]);
 });

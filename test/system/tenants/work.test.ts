@@ -1,6 +1,6 @@
 // max-work stops what would hold up other tenants, and not what applications need.
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { cleanupAll, type Server, startBalsa } from "../harness.ts";
+import { cleanupAll, type Server, sleep, startBalsa } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
 import { expectReplies, issue, login, run } from "./logins.ts";
 
@@ -83,7 +83,6 @@ test.each([
     "r('geoadd', 'g', 1, 1, i)",
     "r('geosearch', 'g', 'frommember', 1, 'byradius', 1, 'm', 'count', 1)",
   ],
-  ["r('sadd', 's', i)", "r('memory', 'usage', 's', 'samples', 0)"],
   ["", "for j = 1, 100 do pcall(error) end"],
 ])("a loop is stopped: %#", async (fill, each) => {
   const client = await filled(`loop${each.length}`, 1000, fill);
@@ -119,6 +118,20 @@ test("a transaction may have more commands than max-rate, and later commands wai
     ["exec", /^EXECABORT/],
   ]);
 });
+
+test("workers that begin to wait on an idle node leave their tenant its share", async () => {
+  const password = await issue(admin, "add waiting");
+  const producer = await login(server.port, password);
+  const workers: RespClient[] = [];
+  while (workers.length < 300) workers.push(await login(server.port, password));
+  const jobs = Promise.all(workers.map((worker) => run(worker, "blpop queue 0")));
+  // Any reply would renew the share.
+  await sleep(500);
+  const pushed = run(producer, "rpush queue", ...workers.map(() => "job"));
+  expect(await Promise.race([pushed, sleep(30_000)])).toBe(workers.length);
+  expect(await jobs).toEqual(workers.map(() => ["queue", "job"]));
+  for (const worker of workers) worker.close();
+}, 60_000);
 
 test("INFO has the machine's memory, which dashboards divide by", async () => {
   expect(await run(await added("board"), "info memory")).toMatch(/total_system_memory:[1-9]/);

@@ -1,12 +1,26 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { MessageCursor } from "../../../base/log_place.ts";
 
+/** The shard on which an event stream begins or continues. */
+export interface StreamPlace {
+  readonly shard: string;
+  /** Only for a former home, which has the tenant's changes up to this position. */
+  readonly until?: number;
+}
+
+/** Where an event stream continues whose tenant has moved. */
+export interface Departure extends StreamPlace {
+  readonly cursor: MessageCursor;
+}
+
 /** What lets a proxy move an event stream to another node. */
 export interface MovableBody {
   /** The cursor after the last chunk; undefined if the stream cannot move at that point. */
   cursor(): MessageCursor | undefined;
   /** The last chunk, which the proxy sends if it cannot move the stream. */
   readonly lastChunk: Bytes;
+  /** After the end of the body: where the response continues; undefined if it has ended. */
+  departure(): Departure | undefined;
 }
 
 /** A body that is sent in chunks, as fast as the client reads. */

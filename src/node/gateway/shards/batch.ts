@@ -22,7 +22,7 @@ import type { ClientConnection } from "../../../server/clients/session.ts";
 import { LEVEL } from "../../../server/memory/gauge.ts";
 import { REMOVED } from "../../../server/features/shards/membership.ts";
 import { fromJson, toJson } from "../../../server/features/shards/shard_command.ts";
-import type { TenantLogin } from "../../../server/features/tenants/named_tenant.ts";
+import { loginOf, type TenantLogin } from "../../../server/features/tenants/named_tenant.ts";
 import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
@@ -71,6 +71,8 @@ export interface Answer {
   readonly isSteady: boolean;
   /** The number of keys in the database on that shard. */
   readonly keys: number;
+  /** A whole tenant's position at the last reply, if the tenant has lived on that shard. */
+  readonly position?: number;
   /** Set if the shard keeps popped elements until their delivery is reported: see SETTLE_CALL. */
   readonly ticket?: Bytes;
 }
@@ -90,13 +92,17 @@ export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
   const commands = scanBefore === undefined
     ? batch.commands
     : [batch.commands[0].with(1, cursorOf(scanBefore, ops.lineage(db), 0))];
-  const { replies } = await executeOn(core)(commands, { ...options, takesRedirects: true });
+  const { replies, position } = await executeOn(core)(commands, {
+    ...options,
+    takesRedirects: true,
+  });
   const { runs } = ops.shards.state;
   return {
     replies: scanBefore === undefined ? replies : replies.map(withLongCursor),
     runs: wantsRuns || replies.some((reply) => reply instanceof Moved) ? runs : [],
     isSteady: runs === runsAtStart,
     keys: wantsRuns && core.server !== undefined ? ops.size(db) : 0,
+    position: position.ofTenant,
   };
 }
 
@@ -104,9 +110,7 @@ export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
 export function encodeBatch(
   { commands, options: { tenant, connection, ...options }, ...rest }: Batch,
 ): Argv {
-  const login = tenant.name !== ""
-    ? { tenant: tenant.id, name: tenant.name, credential: tenant.credential }
-    : undefined;
+  const login = loginOf(tenant);
   const lengths = commands.map(({ length }) => length);
   const settlesPops = connection !== undefined;
   const head: BatchHead = { options: { ...options, login }, ...rest, lengths, settlesPops };

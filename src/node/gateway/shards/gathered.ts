@@ -1,11 +1,11 @@
 // Runs the commands of HTTP requests that concern all shards, such as DBSIZE, KEYS and FLUSHALL.
 
 import { pushAll } from "../../../base/arrays.ts";
-import { countSlots, slotMask, SLOTS } from "../../../base/slots.ts";
+import { countSlots, merged, SLOTS } from "../../../base/slots.ts";
 import { TAKING_OVER } from "../../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
 import { isTransient } from "../../../server/features/shards/calls.ts";
-import { type ShardId, slotsOf } from "../../../storage/metadata/shard_state.ts";
+import { runsInBlock, type ShardId, slotsOf } from "../../../storage/metadata/shard_state.ts";
 import { DEFAULT_CLIENT_TENANT } from "../../../server/clients/client_tenant.ts";
 import type { Answer, Argv } from "./batch.ts";
 import {
@@ -46,7 +46,11 @@ export function joinOf({ name, argv }: Unwrapped): Join | undefined {
 /** Runs a read on all shards, until their answers cover each slot once. */
 export async function gather(request: ShardedRequest, argv: Argv, join: Join): Promise<Reply> {
   const joined = await request.retryDuringMoves(async () => {
-    const { replies, answers, isWhole, shards } = await askAll(request, argv);
+    // Any shard may be the home of a tenant.
+    const asked = join === joinTenants
+      ? request.table.state.roster.shards.map(({ id }) => id)
+      : undefined;
+    const { replies, answers, isWhole, shards } = await askAll(request, argv, asked);
     // Each shard has all tenants, so a missing shard only makes their usage incomplete.
     const missing = shards.filter((_, at) => at > 0 && isTransient(replies[at]));
     if (join === joinTenants && missing.length > 0) {
@@ -93,19 +97,22 @@ export async function probeShards(
 }
 
 /**
- * Runs a command on this shard and on all that own slots. `isWhole` is true if the answers cover
+ * Runs a command on this shard and on `others`. `isWhole` is true if the answers cover
  * each slot exactly once, and no slot table changed during the command.
  */
 async function askAll(
   request: ShardedRequest,
   argv: Argv,
+  others: readonly ShardId[] = request.owners,
 ): Promise<{ replies: Reply[]; answers: Answer[]; isWhole: boolean; shards: ShardId[] }> {
-  const shards = [...new Set([request.table.state.self, ...request.owners])];
+  const shards = [...new Set([request.table.state.self, ...others])];
   const answers = await Promise.all(
     shards.map((id) => request.send(id, [argv], { wantsRuns: true })),
   );
-  const covered = answers.flatMap(({ runs }, at) => slotsOf(runs, shards[at]));
+  const covered = answers.flatMap(({ runs }, at) =>
+    slotsOf(runsInBlock(runs, request.base), shards[at])
+  );
   const isWhole = answers.every(({ isSteady }) => isSteady) && countSlots(covered) === SLOTS &&
-    !slotMask(covered).includes(0);
+    countSlots(merged(covered)) === SLOTS;
   return { replies: answers.map(({ replies }) => replies[0]), answers, isWhole, shards };
 }

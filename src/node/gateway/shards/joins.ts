@@ -2,7 +2,8 @@
 
 import { maxOf } from "../../../base/arrays.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { type ShardId, shortShardId } from "../../../commands/shards_view.ts";
+import type { ShardId } from "../../../commands/shards_view.ts";
+import { shortShardId } from "../../../base/placement.ts";
 import {
   ErrorReply,
   MapReply,
@@ -69,6 +70,8 @@ export function joinTenants(
       byId.get(tenant.get("id"))!.map((each) => Number(each.get(field)));
     const sizes = valuesOf("used-memory");
     tenant.set("keys", sum(valuesOf("keys"))).set("used-memory", sum(sizes));
+    // Only its home has a tenant's indexes, and during a move also the target.
+    tenant.set("indexes", maxOf(valuesOf("indexes")));
     if (missing.length > 0) tenant.set("missing-shards", missing.map(shortShardId).join(" "));
     return new MapReply([...tenant, ["largest-shard-memory", maxOf(sizes)]]);
   });

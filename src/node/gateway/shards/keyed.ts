@@ -1,4 +1,3 @@
-import { keySlot } from "../../../base/slots.ts";
 import { Moved } from "../../../commands/sharding/rules.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { argumentsBytes } from "../../../server/entries/batch.ts";
@@ -29,12 +28,18 @@ export function inOneSlot(argv: Argv, slot: number): KeyedCommand {
 }
 
 /** Divides a command by the slots of its keys. Returns undefined if it must stay atomic. */
-export function inSeveralSlots({ name, argv, wrap }: Unwrapped): KeyedCommand | undefined {
+export function inSeveralSlots(
+  request: ShardedRequest,
+  { name, argv, wrap }: Unwrapped,
+): KeyedCommand | undefined {
   if (!/^(mget|exists|touch|del|unlink)$/.test(name)) return undefined;
   const keys = argv.slice(1);
-  const groups = [...Map.groupBy(keys.keys(), (at) => keySlot(keys[at]))];
+  const groups = [...Map.groupBy(keys.keys(), (at) => request.slotOf(keys[at]))];
   const parts = groups.map(([slot, positions]) => {
-    return { slot, argv: wrap([argv[0], ...positions.map((at) => keys[at])], `\0s${slot}`) };
+    return {
+      slot,
+      argv: wrap([argv[0], ...positions.map((at) => keys[at])], `\0s${slot - request.base}`),
+    };
   });
   const inKeyOrder = (replies: readonly Reply[]): Reply => {
     const values: Reply[] = keys.map(() => null);

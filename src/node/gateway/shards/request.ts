@@ -1,5 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../../base/clock.ts";
+import { keySlot } from "../../../base/slots.ts";
 import { resolve } from "../../../commands/table.ts";
 import { OUTPUT_CHUNK_BYTES } from "../../../constants.ts";
 import type { ExecuteOptions } from "../../../listeners/http/types.ts";
@@ -7,7 +8,8 @@ import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
 import {
   isInRoster,
-  runIndexOf,
+  runOf,
+  runsInBlock,
   type ShardId,
   type SlotRun,
   withClaims,
@@ -42,10 +44,17 @@ export const STILL_MOVING: ErrorReply = new ErrorReply(
 /** One HTTP request on a running node of a sharded cluster. Call `end` when it is answered. */
 export class ShardedRequest {
   readonly table: ShardTable;
+  /** The first slot of the tenant's block. */
+  readonly base: number;
+  readonly isSpread: boolean;
   /**
    * The slot table for this request: this node's table, updated from the answers of other shards.
    */
   runs: readonly SlotRun[];
+  /** A whole tenant's position at the last reply of its home. */
+  position: number | undefined;
+  /** Whether commands were sent to another shard. */
+  isRelayed = false;
   readonly #core: NodeCore;
   readonly #timeoutMs: number;
   /** The shards that have not answered, with the error for further commands. */
@@ -59,6 +68,8 @@ export class ShardedRequest {
     this.#timeoutMs = timeoutMs;
     this.table = core.shards!.table;
     this.runs = this.table.state.runs;
+    this.base = this.table.baseOf(this.#options.tenant.id);
+    this.isSpread = this.table.isSpread(this.#options.tenant.id);
   }
 
   /**
@@ -70,14 +81,24 @@ export class ShardedRequest {
     return this.#options;
   }
 
-  /** The shards that own slots, ordered by their first slot. */
+  /** The part of `runs` in the tenant's block. */
+  get tenantRuns(): SlotRun[] {
+    return runsInBlock(this.runs, this.base);
+  }
+
+  /** The shards that own slots of the tenant, ordered by their first slot. */
   get owners(): ShardId[] {
-    return [...new Set(this.runs.map(([, , owner]) => owner))];
+    return [...new Set(this.tenantRuns.map(([, , owner]) => owner))];
   }
 
   ownerOf(slot: number): ShardId {
-    const [, , owner] = this.runs[runIndexOf(this.runs, slot)];
+    const [, , owner] = runOf(this.runs, slot);
     return owner;
+  }
+
+  /** The slot by which a command on a key is sent. All commands of a whole tenant share one. */
+  slotOf(key: Bytes): number {
+    return this.isSpread ? this.base + keySlot(key) : this.base;
   }
 
   /** Why a command is invalid, or the sender may not run it. */
@@ -88,7 +109,13 @@ export class ShardedRequest {
 
   /** Runs commands on this node, whatever their keys. */
   async runHere(commands: readonly Argv[]): Promise<readonly Reply[]> {
-    return (await executeOn(this.#core)(commands, this.options)).replies;
+    const { replies, position } = await executeOn(this.#core)(commands, this.options);
+    this.#notePosition(position.ofTenant);
+    return replies;
+  }
+
+  #notePosition(position: number | undefined): void {
+    if (position !== undefined) this.position = Math.max(this.position ?? 0, position);
   }
 
   /** Sends commands to a shard, at most once. Without an answer, each has an error as its reply. */
@@ -104,6 +131,8 @@ export class ShardedRequest {
       ? await runBatch(this.#core, batch)
       : await this.#call(shard, batch);
     this.runs = withClaims(this.runs, answer.runs);
+    this.isRelayed ||= shard !== state.self;
+    this.#notePosition(answer.position);
     return answer.ticket === undefined ? answer : this.#followPops(shard, commands, answer);
   }
 

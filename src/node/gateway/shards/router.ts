@@ -1,9 +1,13 @@
 import { pushAll } from "../../../base/arrays.ts";
-import { keySlot } from "../../../base/slots.ts";
+import { countsAsWrite } from "../../../commands/command.ts";
 import type { ConfigStore } from "../../../commands/config/store.ts";
 import { FOR_ALL_SHARDS } from "../../../commands/sharding/all_shards.ts";
-import { CROSS_SLOT, joinRoutes, type Route } from "../../../commands/sharding/rules.ts";
+import { CROSS_SLOT, joinRoutes, Moved, type Route } from "../../../commands/sharding/rules.ts";
 import { resolve } from "../../../commands/table.ts";
+import {
+  type HostedStreams,
+  STREAM_CALL,
+} from "../../../listeners/event_streams/hosted_streams.ts";
 import type { ExecuteOptions, HttpExecutor, Outcome } from "../../../listeners/http/types.ts";
 import {
   ErrorReply,
@@ -12,8 +16,10 @@ import {
   TransactionReply,
   unknownOutcome,
 } from "../../../resp/reply.ts";
+import type { ProxiedRequest } from "../../../server/clients/session.ts";
 import { USERS_DB, VERSION_NAME } from "../../../server/clients/versions.ts";
 import { STOPPING } from "../../../server/errors.ts";
+import { repetitionOf } from "../../../server/features/proxy_sessions/other_commands.ts";
 import { routeOfRequest } from "../../../server/features/shards/request_route.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
@@ -22,11 +28,15 @@ import { flush, gather, joinOf, probeShards } from "./gathered.ts";
 import { firstError } from "./joins.ts";
 import { inOneSlot, inSeveralSlots, type KeyedCommand, runKeyed, runTransaction } from "./keyed.ts";
 import { RelayedPops, SETTLE_CALL } from "./relayed_pops.ts";
-import { ShardedRequest, unwrap } from "./request.ts";
+import { ShardedRequest, STILL_MOVING, unwrap } from "./request.ts";
 import { scan, withOwnCursor } from "./scan.ts";
 
 const NOT_IN_TRANSACTION = new ErrorReply(
   "CROSSSLOT A command for all shards cannot be part of a transaction: send it by itself",
+);
+
+const MAYBE_RELAYED = unknownOutcome(
+  "A node failed during a request for several shards: check its effect, or use an idempotency key",
 );
 
 /**
@@ -56,7 +66,7 @@ export class ShardRouter {
    * Starts answering the calls of other shards, which needs no HTTP port. Call it once the node
    * runs.
    */
-  serve(): void {
+  serve(streams: () => HostedStreams): void {
     const { calls } = this.#core.shards!;
     const relayed = new RelayedPops();
     calls.on(
@@ -64,11 +74,17 @@ export class ShardRouter {
       (args) => this.isStopping ? STOPPING : answerBatch(this.#core, args, relayed),
     );
     calls.on(SETTLE_CALL, (args) => relayed.answer(args));
+    calls.on(STREAM_CALL, (args) => this.isStopping ? STOPPING : streams().answer(args));
   }
 
   readonly execute: HttpExecutor["execute"] = (commands, options) => {
     const table = this.#core.shards?.table;
-    if (table?.isSharded) return this.#route(commands, options ?? {});
+    if (table?.isSharded) {
+      const proxied = options?.connection?.beginBatch?.();
+      return proxied === undefined
+        ? this.#route(commands, options ?? {})
+        : this.#routeProxied(commands, options!, proxied);
+    }
     // A cluster with a shard id may have had other shards, whose SCAN cursors clients still hold.
     return this.#executeHere(table?.state.self ? commands.map(withOwnCursor) : commands, options);
   };
@@ -89,12 +105,76 @@ export class ShardRouter {
       const replies = commands[0]?.[0] === "MULTI"
         ? await this.#transaction(request, commands)
         : await this.#pipeline(request, commands);
-      // The request counter makes the sync token change after a write to another shard.
-      const { index } = this.#core.group!.ops.applied;
-      return { replies, position: { index, position: ++this.#requestCount } };
+      return { replies, position: this.#positionOf(request) };
     } finally {
       request.end();
     }
+  }
+
+  /**
+   * Behind a proxy, a request for one slot runs in the proxy's session, and takes the connection to
+   * the slot's shard. Any other request is relayed as usual, but never twice (protocol.md, H4).
+   */
+  async #routeProxied(
+    commands: readonly Argv[],
+    options: ExecuteOptions,
+    { isFirstBatch, isRepeated, leaveFor }: ProxiedRequest,
+  ): Promise<Outcome> {
+    const request = new ShardedRequest(this.#core, options, this.#timeoutMs);
+    const slot = this.#onlySlot(request, commands);
+    let answered: readonly Reply[] = [];
+    if (slot !== undefined) {
+      const { table } = request;
+      const isAway = () => !table.owns(slot) && !table.isArriving(slot);
+      // This node may not know yet that the slot has arrived.
+      if (isAway() && options.connection!.attempt!.isRedirected) {
+        await this.#core.tenants!.catchUp();
+      }
+      // Only the session of this shard knows what an earlier attempt has done with the request.
+      if (isRepeated || !isAway()) {
+        const outcome = await this.#executeHere(commands, { ...options, takesRedirects: true });
+        const movedAt = outcome.replies.findIndex((reply) => reply instanceof Moved);
+        if (movedAt < 0 && !(isAway() && commands.every(mayRunAgain))) return outcome;
+        if (commands[0][0] !== "MULTI") answered = outcome.replies.slice(0, Math.max(movedAt, 0));
+      }
+      const mayLeave = isFirstBatch && commands.slice(0, answered.length).every(mayRunAgain);
+      if (mayLeave && await leaveFor(table.ownerOf(slot))) {
+        return { replies: commands.map(() => STILL_MOVING), position: this.#positionOf(request) };
+      }
+    }
+    const rest = commands.slice(answered.length);
+    const { replies, position } = isRepeated && rest.some(hasEffect)
+      ? { replies: rest.map(() => MAYBE_RELAYED), position: this.#positionOf(request) }
+      : await this.#route(rest, { ...options, skipsProxySession: true });
+    return { replies: [...answered, ...replies], position };
+  }
+
+  /**
+   * The slot of all commands of a request; undefined if there is no such slot. Commands that any
+   * node can answer, such as PING, run together with the others.
+   */
+  #onlySlot(request: ShardedRequest, commands: readonly Argv[]): number | undefined {
+    const { watched = [] } = request.options;
+    if (watched.some(({ db }) => db < 0)) return undefined;
+    const inner = commands[0]?.[0] === "MULTI" ? commands.slice(1, -1) : commands;
+    let route = watched.map(({ key }): Route => request.slotOf(key)).reduce(joinRoutes, undefined);
+    for (const argv of inner) {
+      const next = routeOfCommand(request, argv);
+      if (next === undefined && this.#forAllShards(request, argv) !== undefined) return undefined;
+      route = joinRoutes(route, next);
+    }
+    return typeof route === "number" ? route : undefined;
+  }
+
+  /**
+   * The request counter makes the sync token change after a write to another shard. For a whole
+   * tenant, the token has an index only if this log has the request's writes.
+   */
+  #positionOf(request: ShardedRequest): Outcome["position"] {
+    const { index } = this.#core.group!.ops.applied;
+    const position = ++this.#requestCount;
+    if (request.isSpread) return { index, position };
+    return { index: request.isRelayed ? 0 : index, position, ofTenant: request.position ?? 0 };
   }
 
   /**
@@ -128,12 +208,12 @@ export class ShardRouter {
   }
 
   #plan(request: ShardedRequest, argv: Argv): Plan {
-    if (readsVersion(request, argv)) return inOneSlot(argv, keySlot(argv[1]));
+    if (readsVersion(request, argv)) return inOneSlot(argv, request.slotOf(argv[1]));
     // Run a refused command here, so that this node returns, counts and logs the error.
     if (request.refusal(argv) !== undefined) return async () => (await request.runHere([argv]))[0];
-    const route = routeOfRequest(request.table, argv);
+    const route = routeOfCommand(request, argv);
     if (typeof route === "number") return inOneSlot(argv, route);
-    if (route === CROSS_SLOT) return inSeveralSlots(unwrap(argv)) ?? "here";
+    if (route === CROSS_SLOT) return inSeveralSlots(request, unwrap(argv)) ?? "here";
     return this.#forAllShards(request, argv) ?? "here";
   }
 
@@ -174,18 +254,46 @@ export class ShardRouter {
       return commands.map(() => reply);
     }
     const routes = commands.map((argv): Route => {
-      if (readsVersion(request, argv)) return keySlot(argv[1]);
-      return request.refusal(argv) ??
-        (this.#forAllShards(request, argv)
-          ? NOT_IN_TRANSACTION
-          : routeOfRequest(request.table, argv));
+      const route = routeOfCommand(request, argv);
+      if (readsVersion(request, argv)) return route;
+      const isForAll = route === undefined && this.#forAllShards(request, argv) !== undefined;
+      return request.refusal(argv) ?? (isForAll ? NOT_IN_TRANSACTION : route);
     });
-    const route = routes.concat(watched.map(({ key }) => keySlot(key))).reduce(joinRoutes);
+    const route = routes.concat(watched.map(({ key }) => request.slotOf(key))).reduce(joinRoutes);
     if (route instanceof ErrorReply) return commands.map(() => route);
     return route === undefined
       ? request.runHere(commands)
       : runTransaction(request, commands, route);
   }
+}
+
+/**
+ * The route of a command. A whole tenant's commands all go to its home, except those with which the
+ * default tenant administers nodes.
+ */
+function routeOfCommand(request: ShardedRequest, argv: Argv): Route {
+  if (readsVersion(request, argv)) return request.slotOf(argv[1]);
+  const { tenant } = request.options;
+  if (argv[0]?.[0] === "\0") return undefined;
+  const route = routeOfRequest(request.table, tenant.id, argv);
+  if (request.isSpread) return route;
+  const isForHome = route !== undefined || !tenant.traits.administersNode ||
+    unwrap(argv).name.startsWith("pubsub|");
+  return isForHome ? request.base : undefined;
+}
+
+/** Whether running a command twice differs from running it once. */
+function hasEffect(argv: Argv): boolean {
+  const command = resolve(argv);
+  return !(command instanceof ErrorReply) && countsAsWrite(command);
+}
+
+/** Whether a command that has run may run again on another shard. */
+function mayRunAgain(argv: Argv): boolean {
+  const command = resolve(argv);
+  if (command instanceof ErrorReply) return true;
+  return !countsAsWrite(command) &&
+    repetitionOf(command, argv, /* isLoggedIn */ true) !== "runs first";
 }
 
 function needsDisks(argv: Argv): boolean {

@@ -3,7 +3,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { parseCursor, parseScanOptions } from "../../../commands/keys/scan.ts";
 import { beforeOf, pageCount } from "../../../commands/keys/scan_cursor.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
-import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
+import { runsInBlock, type SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { Argv } from "./batch.ts";
 import { type ShardedRequest, STILL_MOVING } from "./request.ts";
 
@@ -62,7 +62,7 @@ async function readPage(
   argv: Argv,
   requestedCount: number,
 ): Promise<Reply | undefined> {
-  const { runs, owners } = request;
+  const { tenantRuns: runs, owners } = request;
   let place = placeOf(argv[1], runs, owners.length);
   const grownCount = Math.min(GROWN_COUNT_MAX, pageCount(requestedCount, place));
   const count = Math.max(requestedCount, grownCount);
@@ -74,7 +74,7 @@ async function readPage(
     const [reply] = answer.replies;
     if (reply instanceof ErrorReply) return reply;
     const claims = (table: readonly SlotRun[]) =>
-      table.filter(([, , owner]) => owner === id).join();
+      runsInBlock(table, request.base).filter(([, , owner]) => owner === id).join();
     if (!answer.isSteady || claims(answer.runs) !== claims(runs)) return undefined;
     const [next, keys] = reply as readonly [Bytes, Bytes[]];
     pushAll(found, keys);

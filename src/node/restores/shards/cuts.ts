@@ -1,7 +1,6 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { formatRanges, hasSlot } from "../../../base/slots.ts";
-import { shortShardId } from "../../../commands/shards_view.ts";
 import {
   highestClaims,
   holdings,
@@ -12,13 +11,15 @@ import {
   firstRuns,
   type Move,
   NO_SHARDS,
-  runIndexOf,
+  runOf,
   type ShardId,
   type ShardState,
   type SlotRun,
   slotsOf,
 } from "../../../storage/metadata/shard_state.ts";
-import type { ShardTable } from "../../../storage/metadata/shards.ts";
+import { SINCE } from "../../../state_versions.ts";
+import { ALL_WHOLE, shortShardId } from "../../../base/placement.ts";
+import type { RedisOperations } from "../../../storage/redis_operations.ts";
 import { BackupError } from "../../backups/copy_file.ts";
 import type { NewDirectory } from "../new_directory.ts";
 import type { RestoreOptions } from "../restore.ts";
@@ -82,7 +83,11 @@ export class Cuts {
       for (const [, , owner] of highestClaims(states.flatMap(({ runs }) => runs))) {
         if (founder !== undefined && this.#missing.has(owner)) throw this.#missingError(owner);
       }
-      const runs = highestClaims(states.flatMap((state) => holdings(state, states)));
+      const unclaimed = states.flatMap(({ roster }) => firstRuns("", roster.placement));
+      const runs = highestClaims([
+        ...unclaimed,
+        ...states.flatMap((state) => holdings(state, states)),
+      ]);
       const unowned = slotsOf(runs, /* no owner */ "");
       if (unowned.length === 0) return this.#finish(runs);
       const [[firstUnowned]] = unowned;
@@ -114,7 +119,7 @@ export class Cuts {
     rmSync(path, { recursive: true, force: true });
     let found: Pick<Cut, "state" | "copy"> | undefined;
     const look = ({ storage: { ops, metadata } }: NewDirectory) => {
-      found = { state: this.#stateOf(id, ops.shards), copy: rosterCopyOf(metadata) };
+      found = { state: this.#stateOf(id, ops), copy: rosterCopyOf(metadata) };
       return Promise.resolve();
     };
     const restoring = index === undefined
@@ -129,11 +134,16 @@ export class Cuts {
    * Returns a restored shard's state, or NO_SHARDS if it was not part of this cluster. Before the
    * cluster was sharded, its first shard owned all slots.
    */
-  #stateOf(id: ShardId, { state, isSharded }: ShardTable): ShardState {
+  #stateOf(
+    id: ShardId,
+    { shards: { state, isSharded }, applied: { version } }: RedisOperations,
+  ): ShardState {
     const { id: founder = state.roster.id } = this.#source;
     if (state.self === id) return state.roster.id === founder ? state : NO_SHARDS;
     if (id !== founder || isSharded) return NO_SHARDS;
-    return { ...NO_SHARDS, self: id, runs: firstRuns(id) };
+    const placement = version >= SINCE.wholeTenants ? ALL_WHOLE : undefined;
+    const roster = { ...NO_SHARDS.roster, placement };
+    return { ...NO_SHARDS, self: id, roster, runs: firstRuns(id, placement) };
   }
 
   /** The last released move of a slot, if its target has not received the slot yet. */
@@ -142,7 +152,7 @@ export class Cuts {
       .sort((a, b) => b.epoch - a.epoch);
     const runs = move && this.#cuts.get(move.target)?.state.runs;
     if (runs === undefined) return undefined;
-    const [, , , targetEpoch = 0] = runs[runIndexOf(runs, slot)] ?? [];
+    const [, , , targetEpoch] = runOf(runs, slot);
     return targetEpoch < move.epoch ? move : undefined;
   }
 

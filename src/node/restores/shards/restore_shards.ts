@@ -1,12 +1,15 @@
 import { mkdirSync, readdirSync, renameSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 import type { SlotRange } from "../../../base/slots.ts";
+import { wholeTenantNames } from "../../../commands/shards_view.ts";
 import {
   COPY_STEPS,
   foreignKeys,
   type Place,
   unknownNodes,
 } from "../../../server/features/shards/copy_steps.ts";
+import { DEFAULT_TENANT } from "../../../storage/databases.ts";
+import { blockOf, hashSlotsIn } from "../../../base/placement.ts";
 import { NO_SHARDS, type SlotRun, slotsOf } from "../../../storage/metadata/shard_state.ts";
 import { makeDirectory } from "../../new_cluster.ts";
 import { NewDirectory } from "../new_directory.ts";
@@ -19,7 +22,10 @@ const FLUSH_KEYS = 20_000;
 
 export interface ShardDirectory extends RestoredMoment {
   readonly path: string;
+  /** Those of the default tenant. */
   readonly slots: readonly SlotRange[];
+  /** The names of the whole tenants that live on the shard. */
+  readonly tenants: readonly string[];
 }
 
 /**
@@ -45,12 +51,17 @@ export function restoreShards(
         return convertToShard(directory, cut, { ...cluster, self: cut.clusterId });
       });
     }
+    const { placement } = cluster.roster;
+    const tenants = [{ name: "default", id: DEFAULT_TENANT }, ...cluster.tenants]
+      .map(({ name, id }) => ({ name, block: blockOf(placement, id) }));
     return cuts.map(({ path: cutPath, from: oldId, clusterId, index, timeMs }, at) => {
       const shardPath = cuts.length === 1 ? path : join(path, `shard-${at + 1}`);
       if (shardPath === path) moveContents(cutPath, shardPath);
       else renameSync(cutPath, shardPath);
-      const slots = slotsOf(runs, oldId);
-      return { path: shardPath, from: oldId, clusterId, index, timeMs, slots };
+      const owned = slotsOf(runs, oldId);
+      const slots = hashSlotsIn(owned, 0);
+      const names = wholeTenantNames({ placement, tenants }, owned);
+      return { path: shardPath, from: oldId, clusterId, index, timeMs, slots, tenants: names };
     });
   });
 }
@@ -64,7 +75,7 @@ function withNewIds({ cuts, runs, copy: rosterCopy }: Cover): Omit<Place, "self"
   const shards = [...ids.values()].map((id) => ({ id, addresses: [] }));
   return {
     ...rosterCopy,
-    roster: { id: shards[0].id, version: 1, shards },
+    roster: { id: shards[0].id, version: 1, shards, placement: rosterCopy.roster.placement },
     nodes: unknownNodes(shards),
     runs: runs.map(([first, last, owner, epoch]): SlotRun => [first, last, ids.get(owner)!, epoch]),
   };

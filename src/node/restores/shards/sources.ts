@@ -1,5 +1,5 @@
 // The backups of all shards: in a location, or in one file.
-import { shortShardId } from "../../../commands/shards_view.ts";
+import { shortShardId } from "../../../base/placement.ts";
 import type { ShardId } from "../../../storage/metadata/shard_state.ts";
 import { BackupError } from "../../backups/copy_file.ts";
 import { groupClusters, matchesPrefix, type ShardSet } from "../../backups/shard_sets.ts";

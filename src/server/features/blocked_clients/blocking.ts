@@ -88,6 +88,8 @@ class BlockedClient {
    * for an unlogged wait.
    */
   id: number;
+  /** When the client began to wait, on the monotonic clock. */
+  blockedAtMs: number | undefined;
   timer: Timer | undefined;
   /** The timer for the next retry. Set only if the passing of time may serve the command. */
   retry: Timer | undefined;
@@ -478,9 +480,9 @@ export class Blocking implements LocalBlocking {
   }
 
   /** Ends each blocked read for whose keys `refusalOf` returns an error. */
-  endReads(refusalOf: (keys: readonly Bytes[]) => ErrorReply | undefined): void {
-    for (const { position, keys } of [...this.#readWaiters.all()]) {
-      const refusal = refusalOf(keys);
+  endReads(refusalOf: (db: number, keys: readonly Bytes[]) => ErrorReply | undefined): void {
+    for (const { position, db, keys } of [...this.#readWaiters.all()]) {
+      const refusal = refusalOf(db, keys);
       if (refusal !== undefined) this.#finishRead(position, refusal);
     }
   }
@@ -507,6 +509,7 @@ export class Blocking implements LocalBlocking {
     onTimeout = (): void => end("timeout"),
   ): void {
     const { session, command } = client.pending;
+    client.blockedAtMs ??= this.#options.clock.monotonicMs();
     session.blocked = {
       end: (kind) => {
         // A client that is gone gets no reply.
@@ -551,13 +554,14 @@ export class Blocking implements LocalBlocking {
   #answer(client: BlockedClient, reply: Reply): void {
     client.timer?.cancel();
     client.retry?.cancel();
-    const { session } = client.pending;
+    const { pending, blockedAtMs } = client;
+    const { session } = pending;
     if (client.isOver) return;
     client.isOver = true;
     session.blocked = undefined;
     this.#endBlockable(session);
-    if (reply === STOPPING) session.dismiss(/* now */ false);
-    else this.#options.answers.complete(client.pending, reply, /* durationMs */ 0);
+    if (reply === STOPPING) return session.dismiss(/* now */ false);
+    this.#options.answers.complete(pending, reply, /* durationMs */ 0, undefined, blockedAtMs);
   }
 
   /** Lets the session start its next command. */

@@ -8,7 +8,7 @@ import { waiterBytes } from "../../clients/client_memory.ts";
 import type { Touches, TouchListener } from "../../clients/touches.ts";
 import type { BatchCommand } from "../../entries/batch.ts";
 import { withoutWrappers } from "../../entries/run_as.ts";
-import { resolveLogged } from "../../logged_commands.ts";
+import { isReplicationStep, resolveLogged } from "../../logged_commands.ts";
 import { decodeTransaction, EXEC_NAME } from "../../writes/transaction_entry.ts";
 import { WAITING } from "./waiting_commands.ts";
 
@@ -177,6 +177,6 @@ function reachOf({ argv, command }: LoggedCommand): Reach {
     ? resolve(withoutWrappers(argv).slice(3))
     : resolved;
   if (running instanceof ErrorReply || running.path === "local") return NO_KEYS;
-  if (running.runsScript) return "tenant";
+  if (running.runsScript || isReplicationStep(argv)) return "tenant";
   return running.changesOnlyKeys || running.path === "read" ? argv : "all";
 }

@@ -11,6 +11,7 @@ import type { Rule, Stage, Verdict } from "../../admission/rule.ts";
 import { loadData } from "./needed_data.ts";
 import { DISK_READ_TIMEOUT } from "../../errors.ts";
 import { decodeTransaction, EXEC_NAME } from "../../writes/transaction_entry.ts";
+import type { TenantId } from "../../../storage/databases.ts";
 
 /** Beyond this total size of waiting commands, further ones go to the log, and wait there. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
@@ -106,10 +107,10 @@ export class ColdWrites implements Rule {
   }
 
   /** Call when CLIENT PAUSE begins or ends. Waiting writes are paused too, and do not time out. */
-  setPaused(isPaused: boolean): void {
+  setPaused(isPaused: (tenant: TenantId) => boolean): void {
     const { clock, requestTimeoutMs, schedule } = this.#options;
     for (const [session, { commands }] of this.#queues) {
-      if (isPaused) {
+      if (isPaused(session.tenantId)) {
         const writes = commands.some(({ command }) => (command.tries ?? command).path === "write");
         if (writes) this.#paused.add(session);
       } else if (this.#paused.delete(session)) {

@@ -2,7 +2,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { RaftCore } from "../../../raft/types.ts";
-import { DEFAULT_TENANT } from "../../../storage/databases.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
 import { BackgroundReads } from "../../../storage/misses/background_reads.ts";
 import { traitsOf } from "../../../storage/tenant_traits.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
@@ -44,8 +44,8 @@ export interface EvictorOptions {
   readonly isAwaited: () => boolean;
   /** Whether unflushed changes fill the memory. The names of deleted keys would add to them. */
   readonly awaitsFlush: () => boolean;
-  /** While the cluster replicates from a Redis server, that server evicts the keys. */
-  readonly isFollowing: () => boolean;
+  /** While a tenant replicates from a Redis server, that server evicts its keys. */
+  readonly isFollowing: (tenant: TenantId) => boolean;
 }
 
 /**
@@ -94,7 +94,7 @@ export class Evictor {
     const limits = this.#limits;
     return [...limits.watchedTenants].flatMap((tenant) => {
       const exceeded = limits.of(tenant).filter((limit) =>
-        this.#excessBytes(limit) > 0 &&
+        this.#excessBytes(limit) > 0 && !this.#options.isFollowing(tenant) &&
         limits.databasesOf(limit).some((db) => limits.evictableKeyCount(db) > 0)
       );
       if (exceeded.length === 0 && traitsOf(tenant).isMetered) limits.watchedTenants.delete(tenant);
@@ -138,7 +138,7 @@ export class Evictor {
    * because the new size is known only once the entry is applied.
    */
   get #isDue(): boolean {
-    return this.#isLeader && this.#limits.watchedTenants.size > 0 && !this.#options.isFollowing() &&
+    return this.#isLeader && this.#limits.watchedTenants.size > 0 &&
       this.#options.ops.applied.index >= this.#lastEvictionIndex && !this.#options.awaitsFlush();
   }
 

@@ -1,9 +1,21 @@
+import type { TenantId } from "../../../storage/databases.ts";
 import type { Change, ChangesTable, EntryChanges } from "../../../storage/metadata/changes.ts";
 import type { SettingsTable } from "../../../storage/metadata/settings.ts";
+import { isInRoster, type ShardId, type Stay } from "../../../storage/metadata/shard_state.ts";
 import type { ShardTable } from "../../../storage/metadata/shards.ts";
+import { tenantPosition } from "../../../storage/metadata/stays.ts";
 import type { Timelines } from "../../../storage/metadata/timelines.ts";
 
-export type { Change, EntryChanges };
+export type { Change, EntryChanges, Stay };
+
+/** Where the changes of a tenant after some position are. */
+export type FeedPlace =
+  | { readonly kind: "here"; readonly stay: Stay }
+  /** With `until`, the shard is a former home, whose stay has ended at that position. */
+  | { readonly kind: "elsewhere"; readonly shard: ShardId; readonly until?: number }
+  | { readonly kind: "gone"; readonly oldest: number }
+  /** A spread tenant has no feed, as the logs of its shards have no common order. */
+  | { readonly kind: "spread" };
 
 /** Converts between the indexes of the log and the positions that clients see. */
 export type Positions = Pick<Timelines, "positionOf" | "indexOf">;
@@ -31,9 +43,39 @@ export class ChangeFeed {
     changes.onEntry = () => this.#wakeSoon();
   }
 
-  /** With several shards there is no feed, as their logs have no common order. */
-  get isSharded(): boolean {
-    return this.#shards.isSharded;
+  /**
+   * Finds a tenant's changes after a position. `until`: that of the `FeedPlace` with which another
+   * shard has named this one.
+   */
+  locate(tenant: TenantId, position: number, until?: number): FeedPlace {
+    const shards = this.#shards;
+    if (shards.isSpread(tenant)) return { kind: "spread" };
+    const stay = shards.staysOf(tenant).find(({ end }) => !end || position < end.position);
+    if (until !== undefined && (stay === undefined || stay.after >= until)) {
+      return { kind: "gone", oldest: until + 1 };
+    }
+    if (stay === undefined) return { kind: "elsewhere", shard: shards.homeOf(tenant)! };
+    const { after, source, offset, end } = stay;
+    // A late report of lost writes may have given the stay's entries the positions of the next one.
+    if (end !== undefined && this.timelines.positionOf(end.index) + offset > end.position) {
+      return { kind: "gone", oldest: end.position + 1 };
+    }
+    if (position >= after) return { kind: "here", stay };
+    return source !== undefined && isInRoster(shards.state, source)
+      ? { kind: "elsewhere", shard: source, until: after }
+      : { kind: "gone", oldest: after + 1 };
+  }
+
+  /** See `tenantPosition`. */
+  positionOf(tenant: TenantId, index: number): number | undefined {
+    return tenantPosition({ shards: this.#shards, timelines: this.timelines }, tenant, index);
+  }
+
+  /** Whether `read` returns all changes up to this index. If not, the readers are woken again. */
+  isReadable(index: number): boolean {
+    if (index <= this.durableIndex()) return true;
+    this.#wakeSoon();
+    return false;
   }
 
   /**

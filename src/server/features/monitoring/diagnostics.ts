@@ -11,7 +11,11 @@ import { EXEC_NAME } from "../../writes/transaction_entry.ts";
 import { HotKeys } from "./hot_keys.ts";
 import { latencyEventOf, LatencyMonitor } from "./latency_monitor.ts";
 import type { StallCause } from "../../metrics/stalls.ts";
+import { SlowCommands } from "./slow_commands.ts";
 import { LargeCommandLogs, SlowLog } from "./slow_log.ts";
+
+/** With more arguments, a command of the category `fast` may be the cause of a stall too. */
+const FAST_ARGUMENTS_MAX = 1000;
 
 /** What SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS record of the commands that run. */
 export class Diagnostics implements CommandObserver {
@@ -19,14 +23,14 @@ export class Diagnostics implements CommandObserver {
   readonly latencyMonitor: LatencyMonitor = new LatencyMonitor();
   readonly hotKeys: HotKeys;
   readonly largeCommands: LargeCommandLogs;
-  /** The total time of the commands outside the category `fast` that took at least 1 ms. */
-  slowCommandsMs = 0;
+  readonly slowCommands: SlowCommands;
   readonly #limits: Limits;
   readonly #clock: Clock;
   readonly #services: Pick<OptionalServices, "stop">;
   #isStopped = false;
 
   constructor(limits: Limits, clock: Clock, services: Pick<OptionalServices, "stop">) {
+    this.slowCommands = new SlowCommands(clock);
     this.hotKeys = new HotKeys(clock);
     this.largeCommands = new LargeCommandLogs(limits, clock);
     this.#limits = limits;
@@ -47,7 +51,9 @@ export class Diagnostics implements CommandObserver {
       this.hotKeys.recordCommand(session.protocol, command, argv, durationMs, reply);
       if (durationMs >= 1) {
         const event = latencyEventOf(command);
-        if (event === "command") this.slowCommandsMs += durationMs;
+        if (event === "command" || argv.length > FAST_ARGUMENTS_MAX) {
+          this.slowCommands.record(session, command, argv, durationMs);
+        }
         this.#addEvent(event, durationMs);
       }
       // The commands of an EXEC are reported one by one, and MIGRATE reports itself.

@@ -105,7 +105,8 @@ function serverSection(sources: InfoSources): Lines {
     ["redis_git_sha1", "00000000"],
     ["redis_git_dirty", 0],
     ["redis_build_id", 0],
-    ["redis_mode", sources.group.ops.shards.isSharded ? "cluster" : "standalone"],
+    ["redis_mode", sources.mode?.isSpread ? "cluster" : "standalone"],
+    ["balsa_sharded", Number(sources.group.ops.shards.isSharded)],
     ["os", osName ??= `${type()} ${release()} ${machine()}`],
     ["arch_bits", 64],
     ["runtime", `${RUNTIME_NAME} ${RUNTIME_VERSION}`],
@@ -293,7 +294,7 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
     ["total_forks", 0],
     ["total_error_replies", metrics.errorReplies],
     ["total_command_defects", keyMetrics.defects],
-    ...channelLines(pubsub, group.ops.shards.isSharded),
+    ...channelLines(pubsub, group.ops.shards.isSpread(DEFAULT_TENANT)),
     ["pubsub_delayed_commands", metrics.delayedPublishes],
     ["pubsub_missed_message_disconnections", metrics.missedSubscribers],
     ["eventloop_cycles", metrics.turns],
@@ -313,8 +314,8 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
 }
 
 /** With several shards each node reports its own subscriptions, as PUBSUB does. */
-export function channelLines(hub: PubSub, isSharded: boolean): Lines {
-  const count = (space: ChannelSpace) => (isSharded ? hub.here : hub).nameCount(space);
+export function channelLines(hub: PubSub, isSpread: boolean): Lines {
+  const count = (space: ChannelSpace) => (isSpread ? hub.here : hub).nameCount(space);
   return [
     ["pubsub_channels", count("channel")],
     ["pubsub_patterns", count("pattern")],
@@ -326,18 +327,18 @@ function kib(bytes: number): string {
   return (bytes / 1024).toFixed(2);
 }
 
-/** The link to the leader, or to the server that the cluster follows. */
-function linkLines(group: InfoSources["group"]): [string, string | number][] {
-  const { source } = group;
-  const { isFollowing, state: { link, problem } } = source.table;
+/** The link to the leader, or to the server that the tenant follows. */
+function linkLines(group: InfoSources["group"], tenant: TenantId): [string, string | number][] {
+  const { isFollowing, state: { link, problem } } = group.sources.table.of(tenant);
   if (!isFollowing) return leaderLinkLines(group);
+  const silentSeconds = group.sources.silentSeconds(tenant);
   const isUp = link === "connected";
   const lines: [string, string | number][] = [
-    ["master_last_io_seconds_ago", isUp ? source.silentSeconds : -1],
+    ["master_last_io_seconds_ago", isUp ? silentSeconds : -1],
     ["master_sync_in_progress", link === "sync" ? 1 : 0],
     ["master_link_state", link],
   ];
-  if (!isUp) lines.push(["master_link_down_since_seconds", source.silentSeconds]);
+  if (!isUp) lines.push(["master_link_down_since_seconds", silentSeconds]);
   return problem === "" ? lines : [...lines, ["master_link_problem", oneLine(problem)]];
 }
 
@@ -352,11 +353,12 @@ function leaderLinkLines(group: InfoSources["group"]): [string, number][] {
   ];
 }
 
-function replicationSection({ group, admission, parameters, log, isProxied }: InfoSources): Lines {
-  const view = isProxied ? proxiedRoleOf(group) : roleOf(group);
-  const { source, replicas: { id, offset, backlog, problem } } = group;
+function replicationSection(sources: InfoSources): Lines {
+  const { group, admission, parameters, log, isProxied, tenant = DEFAULT_TENANT } = sources;
+  const view = isProxied ? proxiedRoleOf(group, tenant) : roleOf(group, tenant);
+  const { id, offset, backlog, problem } = group.replicas.of(tenant);
   // `id` and `offset` describe the stream to Redis replicas. Without one, `id` is undefined.
-  const { isFollowing } = source.table;
+  const isFollowing = group.sources.table.isFollowing(tenant);
   const isVoting = isVoter(group.raft.status().configuration, log.identity!.nodeId);
   let lines: [string, string | number][];
   if (view.role === "master") {
@@ -374,7 +376,7 @@ function replicationSection({ group, admission, parameters, log, isProxied }: In
       ["master_host", view.leaderHost],
       ["master_port", view.leaderPort],
       ["master_link_status", view.state === "connected" ? "up" : "down"],
-      ...linkLines(group),
+      ...linkLines(group, tenant),
       ["slave_read_repl_offset", view.offset],
       ["slave_repl_offset", view.offset],
       ["slave_priority", isFollowing ? parameters.number("replica-priority") : memberPriority],
@@ -460,9 +462,8 @@ function errorStatsSection({ metrics }: InfoSources): Lines {
 }
 
 /** Clients of Redis Cluster look here before they ask for slots. */
-function clusterSection({ isProxied, parameters, group }: InfoSources): Lines {
-  const isEnabled = group.ops.shards.isSharded || parameters.flag("cluster-enabled");
-  return [["cluster_enabled", Number(isEnabled && !isProxied)]];
+function clusterSection({ mode }: InfoSources): Lines {
+  return [["cluster_enabled", Number(mode?.isEnabled === true)]];
 }
 
 function raftSection({ group, log }: InfoSources): Lines {

@@ -1,3 +1,4 @@
+import type { InfoAsker } from "../../../commands/local_context.ts";
 import type { ConfigStore } from "../../../commands/config/store.ts";
 import type { IneffectiveSetting } from "../../../commands/config/types.ts";
 import type { BackupStatus } from "../../../commands/server/cluster_view.ts";
@@ -22,9 +23,7 @@ export interface BackupHealth {
 }
 
 /** The sources of INFO. */
-export interface InfoSources {
-  /** Whether the client is behind a proxy. */
-  readonly isProxied?: boolean;
+export interface InfoSources extends InfoAsker {
   readonly group: RaftGroup;
   readonly connections: Connections;
   readonly admission: Pick<Server["admission"], "pause" | "throttle" | "replicaLimit">;

@@ -63,6 +63,6 @@ function clientsOf(node: ClientsView, tenant: TenantId): ClientsView {
     client: (id) => isOwn(node.client(id)) ? node.client(id) : undefined,
     unblockClient: async (id, reply) =>
       isOwn(node.client(id)) && await node.unblockClient(id, reply),
-    pauseClients() {},
+    pauseClients: (timeoutMs, mode) => node.pauseClients(timeoutMs, mode, tenant),
   };
 }

@@ -41,7 +41,7 @@ export class CommandLog {
     nowMs: number,
     { entriesMax, argvLimits }: { readonly entriesMax: number; readonly argvLimits: KeptArguments },
   ): void {
-    if (entriesMax > 0) {
+    if (entriesMax > 0 && !session.skipsCommandLogs) {
       this.entries.unshift({
         id: this.#nextId++,
         atMs: nowMs,
@@ -94,7 +94,7 @@ export class SlowLog extends CommandLog {
   ): void {
     const limits = { entriesMax: slowLogMax, argvLimits: slowLogArguments };
     this.keep(session, argv, Math.round(durationMs * 1000), nowMs, limits);
-    if (slowLogMax === 0) return;
+    if (slowLogMax === 0 || session.skipsCommandLogs) return;
     this.counts.add(durationMs);
     const command = resolve(argv);
     if (command instanceof ErrorReply) return;

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Logger } from "../../../base/log.ts";
-import { keySlot } from "../../../base/slots.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import type { PopDelivery } from "../../../commands/config/pop_delivery.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
@@ -217,11 +216,12 @@ export class PopCommands {
 /**
  * Returns the elements of a hold to their key. A missing key is created with its former expiry.
  * Returns false if the elements cannot be put back: the key has expired or has another type, its
- * slot belongs to another shard, or the cluster replicates from another server.
+ * slot belongs to another shard, or its tenant replicates from another server.
  */
 export function putBack(context: DataContext, { db, putBackArgv, expireAtMs }: Hold): boolean {
   const key = putBackArgv[1];
-  if (context.isReplica || !context.ops.shards.owns(keySlot(key))) return false;
+  if (context.sources?.isFollowing(tenantOf(db))) return false;
+  if (!context.ops.shards.ownsKey(db, key)) return false;
   context.db = db;
   const needsExpiry = expireAtMs !== NO_EXPIRY && context.findSilently(key) === undefined;
   if (needsExpiry && context.isPast(expireAtMs)) return false;

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import type { Consistency } from "../../../commands/client_view.ts";
+import type { Consistency, ProxyFront } from "../../../commands/client_view.ts";
 import { isStale } from "../../../commands/levels.ts";
 import { type Bytes, sliceBytes } from "../../../base/bytes.ts";
 import type { QueuedCommand } from "../../clients/transaction.ts";
@@ -40,6 +40,9 @@ import { encodeNotes, type ReaderSettings } from "./ticket_notes.ts";
 import type { Rule, Stage, Verdict } from "../../admission/rule.ts";
 import type { ClientRequest } from "../../clients/request.ts";
 import { Wait } from "../../clients/wait_queue.ts";
+import type { ShardId } from "../../../storage/metadata/shard_state.ts";
+import type { ShardTable } from "../../../storage/metadata/shards.ts";
+import { destinationOf, runsOnAnyShard } from "./destination.ts";
 import { UnkeptReplies } from "./unkept_replies.ts";
 
 /** The errors, besides CLUSTERDOWN, that report a failure of this node and not of the command. */
@@ -68,6 +71,8 @@ export interface AttemptStart extends Omit<Resume, "kind" | "id" | "tenant"> {
   readonly position?: number;
   /** The consistency level for a client that does not choose one. */
   readonly consistency?: Consistency;
+  /** Whether another shard has sent the client here, and no request was answered here since. */
+  readonly isRedirected?: boolean;
 }
 
 export interface AttemptEvents {
@@ -75,6 +80,8 @@ export interface AttemptEvents {
   failed(): void;
   /** `id`, `memoryTimeline`, `awaitsConfirmation` or `isUnsettled` has changed. */
   changed(): void;
+  /** The proxy must continue at another shard. None of the unanswered requests has run here. */
+  moved(shard: ShardId): void;
 }
 
 interface Parts {
@@ -85,7 +92,8 @@ interface Parts {
   readonly ownProxySessions: OwnProxySessions;
   readonly transactions: Pick<Transactions, "answerRepeatedExec">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
-  readonly kept: Pick<KeptMessages, "syncBeforePublish">;
+  readonly kept: Pick<KeptMessages, "syncBeforePublish" | "receiversOfRetry">;
+  readonly shards: ShardTable;
 }
 
 /** The results of the earlier attempts: the last write, the kept replies and the held pops. */
@@ -125,6 +133,7 @@ export class ProxySessionAttempt implements AttemptView {
   /** The highest request number that the proxy can confirm before the current request ends. */
   confirmable = Infinity;
   messageNumber = 0;
+  front: ProxyFront | undefined;
   readonly #parts: Parts;
   readonly #start: AttemptStart;
   readonly #events: AttemptEvents;
@@ -172,6 +181,8 @@ export class ProxySessionAttempt implements AttemptView {
   #oldestNumber: number | undefined;
   /** When that request began to wait, on the monotonic clock. */
   readonly #oldestMs: number | undefined;
+  /** Set once the session is to continue at another shard. */
+  #departure: { readonly shard: ShardId; isReported: boolean; onEnd?: () => void } | undefined;
 
   constructor(parts: Parts, start: AttemptStart, events: AttemptEvents) {
     this.isUnfenced = start.sent > start.confirmed;
@@ -201,6 +212,19 @@ export class ProxySessionAttempt implements AttemptView {
 
   get isRepeated(): boolean {
     return this.#requestNumber <= this.#start.sent;
+  }
+
+  get isReplaying(): boolean {
+    return this.isRestoring || this.#hasRunHere(this.#requestNumber);
+  }
+
+  /** Whether an earlier attempt has got as far as this request, and has written on this shard. */
+  #hasRunHere(number: number): boolean {
+    return typeof this.#earlier === "object" && number <= this.#earlier.last;
+  }
+
+  get isRedirected(): boolean {
+    return this.#start.isRedirected === true;
   }
 
   get awaitsFence(): boolean {
@@ -240,6 +264,7 @@ export class ProxySessionAttempt implements AttemptView {
   ): boolean {
     const { server } = this.#parts;
     if (this.isOver) return server.answers.reject(session, undefined, NO_LEADER_IN_TIME);
+    if (this.#departure !== undefined) return false;
     this.#identify(session, number);
     if (number > this.#start.answered) this.#oldestNumber ??= number;
     if (this.#hasPosition !== true && isStale(session.consistency)) {
@@ -256,6 +281,13 @@ export class ProxySessionAttempt implements AttemptView {
       if (isPublish(command) && !this.#mayPublish(session)) return false;
       const isTaken = this.#handleAfterMove(session, command, argv, number);
       if (isTaken !== undefined) return isTaken;
+      // The HTTP gateway decides for a whole request where it runs.
+      const mayLeave = this.#parts.shards.isSharded && session.redirected === undefined &&
+        !this.#hasRunHere(number);
+      if (mayLeave && !runsOnAnyShard(command) && this.isAway(session)) {
+        this.followTenant(session, number);
+        return false;
+      }
     }
     const isQueued = session.transaction !== undefined && command?.name !== "exec" &&
       command?.inMulti !== "immediate";
@@ -271,6 +303,47 @@ export class ProxySessionAttempt implements AttemptView {
     else if (this.#isUnkept) this.#unkept.expect(number);
     this.#isUnkept = false;
     return isTaken;
+  }
+
+  /** Whether the session belongs to another shard. */
+  isAway(session: Session): boolean {
+    return !this.isRestoring && destinationOf(this.#parts.shards, session) !== undefined;
+  }
+
+  /**
+   * Sends an idle session to its shard, if that is another one. `number`: its last request. Call it
+   * again after each change, because the session leaves only once the earlier attempts are fenced
+   * (protocol.md, H3).
+   */
+  followTenant(session: Session, number: number): void {
+    if (this.#departure !== undefined || !session.idle || !this.isAway(session)) return;
+    this.#identify(session, number);
+    if (this.#earlier === "asked") return;
+    // This node may not know yet that the tenant has arrived.
+    if (this.#start.isRedirected && this.#caughtUp !== true) {
+      if (this.#caughtUp === false) void this.#catchUp(session);
+    } else if (this.#earlier === "unknown") void this.#fenceEarlierAttempts(session);
+    else this.#depart(destinationOf(this.#parts.shards, session)!);
+  }
+
+  /** See `ProxiedRequest.leaveFor`. */
+  leaveFor(shard: ShardId): Promise<boolean> {
+    if (this.isOver) return Promise.resolve(true);
+    if (this.front === undefined || this.#earlier === "unknown") return Promise.resolve(false);
+    return new Promise((resolve) => this.#depart(shard, () => resolve(true)));
+  }
+
+  #depart(shard: ShardId, onEnd?: () => void): void {
+    this.#departure = { shard, isReported: false, onEnd };
+    this.#reportDeparture();
+  }
+
+  /** Waits until the log has released the session's popped elements, which only this shard can do. */
+  #reportDeparture(): void {
+    const departure = this.#departure;
+    if (departure?.isReported !== false || this.isUnsettled || this.isOver) return;
+    departure.isReported = true;
+    this.#events.moved(departure.shard);
   }
 
   withMessageNumber(command: LocalCommand): LocalCommand | undefined {
@@ -421,6 +494,7 @@ export class ProxySessionAttempt implements AttemptView {
   /** Called when the connection to the proxy has ended. The client may still be connected. */
   end(): void {
     this.isOver = true;
+    this.#departure?.onEnd?.();
     if (this.#session !== undefined) this.#parts.server.answers.touch(this.#session);
   }
 
@@ -581,6 +655,15 @@ export class ProxySessionAttempt implements AttemptView {
         return true;
       }
     }
+    // The tenant's new home would not recognize the retry of a message that was published here.
+    if (isPublish(command) && session.transaction === undefined && this.isAway(session)) {
+      const receivers = this.#parts.kept.receiversOfRetry(this.id, number);
+      if (receivers !== undefined) {
+        if (!session.idle) return false;
+        answers.sendReply(session, receivers);
+        return true;
+      }
+    }
     if (typeof this.#earlier !== "object" || number > this.#earlier.last) return undefined;
     if (!session.idle) return false;
     return this.#answerFromKept(session, command, argv, number, this.#earlier) || undefined;
@@ -645,6 +728,7 @@ export class ProxySessionAttempt implements AttemptView {
     void settled.then((isApplied) => {
       if (!isApplied) return this.#fail();
       if (--this.#settlingCount === 0) this.#events.changed();
+      this.#reportDeparture();
     });
   }
 

@@ -2,7 +2,7 @@ import { isReplica } from "../../../raft/membership.ts";
 import type { RaftStatus } from "../../../raft/types.ts";
 import { type Separation, SEPARATION_TEXTS } from "../../admission/separation.ts";
 import type { RaftGroup } from "../../group.ts";
-import { isOutdated } from "../../../state_versions.ts";
+import { isOutdated, SINCE } from "../../../state_versions.ts";
 import type { Metadata } from "../../metadata.ts";
 import { PROXY_MOVE_MS } from "../../../constants.ts";
 
@@ -29,6 +29,8 @@ export interface NodeStanding {
   readonly reason: string;
   /** Whether commands wait only because the node lags. Its subscribers still get every message. */
   readonly lags?: boolean;
+  /** Whether the node's cluster waits to be added to another one as a shard. */
+  readonly isFutureShard?: boolean;
   readonly clusterId: string;
   readonly nodeId: number;
   readonly isLeader: boolean;
@@ -75,8 +77,11 @@ function readinessForProxies(
   separation: Separation | undefined,
 ): readonly [standing: Standing, reason: string, lags?: boolean] {
   const { raft, ops: { applied, shards }, driver, absence, loopTime } = group;
-  if (shards.isSharded) {
-    return ["unsupported", "the cluster has several shards: use a cluster client"];
+  if (shards.isSharded && applied.version < SINCE.wholeTenants) {
+    return ["unsupported", "the cluster has several shards, and has not finished its upgrade"];
+  }
+  if (shards.isSharded && shards.state.self !== group.identity.clusterId) {
+    return ["down", "it is a copy of a shard, and has not replaced that shard yet"];
   }
   if (isOutdated(applied)) return ["down", "it has not started yet"];
   if (group.isStopping) return ["down", "it stops"];

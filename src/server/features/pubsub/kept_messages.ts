@@ -169,6 +169,12 @@ export class KeptMessages {
     return !memberIds(this.#options.configuration()).some((id) => this.#olderNodes.has(id));
   }
 
+  /** The cursor of a subscriber that needs none of the messages so far. */
+  get cursor(): MessageCursor {
+    const places = this.#copies.lastOfMembers().set(LOG, endOfEntry(this.#options.position()));
+    return places.toCursor(this.coversPublished);
+  }
+
   /** Whether the tenant's script messages and keyspace events must go to `deliverLogged`. */
   keeps(tenant: TenantId): boolean {
     return this.#phase === "starting" || this.#leases.has(tenant);
@@ -324,6 +330,11 @@ export class KeptMessages {
     // The first copy of a retry may be waiting for its receipts too.
     if (needsReceipts && publisher !== undefined) this.#queue.hold(publisher);
     return earlier?.request === request ? earlier.receivers : receivers;
+  }
+
+  /** The reply for a proxy's PUBLISH that was published before; undefined for a new one. */
+  receiversOfRetry(publisher: Bytes, request: number): number | undefined {
+    return this.#publishers.find(publisher, request)?.receivers;
   }
 
   /** Records that a message of PUBLISH is not kept, so that no subscriber moves across the gap. */

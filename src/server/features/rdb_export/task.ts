@@ -92,6 +92,8 @@ export function writeRdbNow(
     return true;
   };
   try {
+    // An export must not be empty because of a move. A dump is that of its shard, as in Redis.
+    if (!isKept && view.isElsewhere) throw new Error("the tenant lives on another shard");
     const fd = disk.open(path, "w");
     try {
       let position = 0;

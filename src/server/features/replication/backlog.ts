@@ -48,6 +48,11 @@ export class Backlog {
     return this.#bytes;
   }
 
+  /** Whether a full sync needs the backlog. */
+  get isHeld(): boolean {
+    return this.#holdCount > 0;
+  }
+
   /**
    * Appends an addition. Ignores one that the backlog already has, as when entries are replayed.
    */
@@ -107,8 +112,7 @@ export class Backlog {
   }
 
   #trim(): void {
-    const isHeld = this.#holdCount > 0;
-    const bytesMax = isHeld ? Math.max(this.heldBytesMax, this.#bytesMax) : this.#bytesMax;
+    const bytesMax = this.isHeld ? Math.max(this.heldBytesMax, this.#bytesMax) : this.#bytesMax;
     while (this.#bytes > bytesMax && this.#firstKept < this.#additions.length - 1) {
       const { index, text } = this.#additions[this.#firstKept];
       this.#droppedIndex = index;

@@ -9,16 +9,14 @@ import { needsNewerVersion } from "../../../commands/rdb/write.ts";
 import { encodeRequest } from "../../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import { SINCE } from "../../../state_versions.ts";
-import { traitsOfDatabase } from "../../../storage/tenant_traits.ts";
+import { databaseNumber } from "../../../storage/databases.ts";
 import { isSignalOnly, type TouchKind } from "../../../storage/metadata/change_recorder.ts";
 import type { StreamTable } from "../../../storage/metadata/stream_position.ts";
 import { NO_EXPIRY } from "../../../storage/redis_operations.ts";
 import type { StreamId } from "../../../storage/streams/id.ts";
-import type { TouchListener } from "../../clients/touches.ts";
 import { EVICT_NAME } from "../eviction/evict_command.ts";
-import { RETIME_NAME } from "../../writes/late_keys.ts";
 import { isDefect } from "../../writes/undo.ts";
-import type { Backlog } from "./backlog.ts";
+import type { Addition } from "./backlog.ts";
 import { legacyRewriteOf } from "./legacy.ts";
 
 /** An entry that adds more than this starts a new stream, because a full sync needs less memory. */
@@ -33,8 +31,8 @@ const UNGROUPED_COMMANDS = 3;
 const ARGUMENT_BYTES = 8;
 
 export interface EffectsListener {
-  /** The stream has begun or ended. */
-  onIdleChanged(): void;
+  /** An entry has added to the stream. */
+  onAdded(addition: Addition): void;
   /** A write could not be added, so a new stream has begun. */
   onFailure(error: unknown): void;
   /** Announces the memory for a copy of commands. */
@@ -49,17 +47,13 @@ interface Touch {
 }
 
 /**
- * Generates the command stream for Redis replicas as a function of the log: each entry adds the
- * same bytes on every node. A command is added as its `rewrite` returns it, or else as the new
- * content of the changed keys. Replicas get only the default tenant. Costs nothing while there are
- * no replicas.
+ * Generates one tenant's command stream for Redis replicas as a function of the log: each entry
+ * adds the same bytes on every node. A command is added as its `rewrite` returns it, or else as the
+ * new content of the changed keys.
  */
-export class Effects implements EffectsView, TouchListener {
-  readonly isReplicated = true;
+export class Effects implements EffectsView {
   readonly #table: StreamTable;
-  readonly #backlog: Backlog;
   readonly #listener: EffectsListener;
-  #isOn = false;
   /** The version of the state machine. The bytes of the stream depend on it. */
   #version = 0;
   /** The bytes that the entry has added. */
@@ -79,18 +73,12 @@ export class Effects implements EffectsView, TouchListener {
   /** The database that is selected in the stream; -1 if some replica may not know which one is. */
   #db = -1;
 
-  constructor(table: StreamTable, backlog: Backlog, listener: EffectsListener) {
+  constructor(table: StreamTable, listener: EffectsListener) {
     this.#table = table;
-    this.#backlog = backlog;
     this.#listener = listener;
   }
 
-  get isIdle(): boolean {
-    return !this.#isOn;
-  }
-
   touched(kind: TouchKind, db: number, key: Bytes): void {
-    if (!traitsOfDatabase(db).reachesReplicas) return;
     const isOfDatabase = kind === "flush" || kind === "swap";
     const id = `${isOfDatabase ? kind : ""}:${db}:${key}`;
     // Do not let a change of a stream's consumer groups overwrite a change of the value.
@@ -98,8 +86,8 @@ export class Effects implements EffectsView, TouchListener {
     this.#touches.set(id, { kind, db, key });
   }
 
-  /** An entry begins. Returns the receiver of its commands; undefined while the stream is off. */
-  beginEntry(version: number, commandMemoryBytes: number): Effects | undefined {
+  /** An entry begins while the stream is on. */
+  beginEntry(version: number, commandMemoryBytes: number): void {
     const fittingBytes = Math.max(SMALL_NODE.bytesMin, SMALL_NODE.factor * commandMemoryBytes);
     this.#entryBytesMax = Math.min(
       ENTRY_BYTES_MAX,
@@ -109,17 +97,12 @@ export class Effects implements EffectsView, TouchListener {
     this.#entryBytes = 0;
     this.#failure = undefined;
     this.#trimmedIds = [];
-    const { isOn, syncs, db } = this.#table.state;
+    const { syncs, db } = this.#table.state;
     this.#entryText = "";
     // During a full sync, any entry may be the first that a replica receives.
     this.#db = syncs > 0 ? -1 : db;
     this.#takeCommands();
     this.#touches.clear();
-    if (isOn !== this.#isOn) {
-      this.#isOn = isOn;
-      this.#listener.onIdleChanged();
-    }
-    return isOn ? this : undefined;
   }
 
   onCommandRun(
@@ -129,10 +112,6 @@ export class Effects implements EffectsView, TouchListener {
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void {
-    if (!traitsOfDatabase(db).reachesReplicas) {
-      this.#trimmedIds.length = 0;
-      return;
-    }
     // Evicted keys are sent one by one and outside a transaction, like expired keys.
     if (argv[0] === EVICT_NAME || (this.#touches.size === 0 && !command.changesFunctions)) return;
     const mayRewrite = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
@@ -149,7 +128,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   replace(db: number, key: Bytes, commands: Commands): void {
-    if (this.#version < SINCE.exactReplication || !traitsOfDatabase(db).reachesReplicas) return;
+    if (this.#version < SINCE.exactReplication) return;
     this.#touches.delete(`:${db}:${key}`);
     for (const command of commands) this.#addTo(db, command);
   }
@@ -210,8 +189,8 @@ export class Effects implements EffectsView, TouchListener {
     return commands;
   }
 
-  cannotReplicate(db: number, reason: string): void {
-    if (traitsOfDatabase(db).reachesReplicas) this.#failure ??= new Error(reason);
+  cannotReplicate(reason: string): void {
+    this.#failure ??= new Error(reason);
   }
 
   admits(bytes: number): boolean {
@@ -245,7 +224,8 @@ export class Effects implements EffectsView, TouchListener {
     const text = this.#entryText;
     // `beginEntry` is not called for entries without commands.
     this.#entryText = "";
-    if (!this.#isOn) return;
+    // The entry has removed the tenant. Its replicas must keep their data.
+    if (!this.#table.isSet) return;
     if (this.#failure !== undefined) {
       this.#takeCommands();
       this.#table.restart();
@@ -254,13 +234,13 @@ export class Effects implements EffectsView, TouchListener {
     const { run, offset, db } = this.#table.state;
     if (text === "" && db === this.#db) return;
     this.#table.update({ offset: offset + text.length, db: this.#db });
-    if (text !== "") this.#backlog.add({ index, run, offset, text });
+    if (text !== "") this.#listener.onAdded({ index, run, offset, text });
   }
 
   #addTo(db: number, command: readonly Bytes[]): void {
     for (const { length } of command) this.#entryBytes += length + ARGUMENT_BYTES;
     if (this.#version >= SINCE.exactReplication && !this.#fits(0)) return;
-    const select = db === this.#db ? "" : encodeRequest(["SELECT", String(db)]);
+    const select = db === this.#db ? "" : encodeRequest(["SELECT", numberOf(db)]);
     this.#db = db;
     if (this.#version >= SINCE.streamWithinMemory) this.#entryBytes += select.length;
     if (select !== "") this.#commands.push(select);
@@ -276,7 +256,7 @@ export class Effects implements EffectsView, TouchListener {
     for (const { kind, db, key } of this.#touches.values()) {
       context.db = db;
       if (kind === "flush") this.#addTo(db, ["FLUSHDB"]);
-      else if (kind === "swap") this.#addTo(db, ["SWAPDB", String(db), key]);
+      else if (kind === "swap") this.#addTo(db, ["SWAPDB", numberOf(db), numberOf(Number(key))]);
       else {
         const commands = contentOf(context, key, isExpiryOnly);
         const isTransaction = isAlone && commands.length > 1;
@@ -289,6 +269,11 @@ export class Effects implements EffectsView, TouchListener {
   }
 }
 
+/** The number by which a replica knows a database. */
+function numberOf(db: number): Bytes {
+  return String(databaseNumber(db));
+}
+
 function lengthOf(texts: readonly Bytes[]): number {
   return texts.reduce((sum, { length }) => sum + length, 0);
 }
@@ -297,8 +282,6 @@ function lengthOf(texts: readonly Bytes[]): number {
 function rewritten(command: Replicated, ...request: Parameters<Rewrite>): Commands | undefined {
   const [argv, , { version }] = request;
   if (version < SINCE.exactReplication) return legacyRewriteOf(command, argv)?.(...request);
-  // This command changes how expiries are stored, but not their wall-clock time.
-  if (argv[0] === RETIME_NAME) return [];
   // Internal commands, whose names begin with a zero byte, have no rewrite.
   return argv[0].charCodeAt(0) === 0 ? undefined : command.rewrite?.(...request);
 }

@@ -9,7 +9,11 @@ import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import { sha1Hex } from "../../../scripting/lua_module.ts";
 import type { Disk } from "../../../storage/disk_interface.ts";
 import type { Identity } from "../../../storage/log/types.ts";
-import type { Metadata } from "../../metadata.ts";
+import { DEFAULT_TENANT } from "../../../storage/databases.ts";
+import type { SourceTable } from "../../../storage/metadata/source.ts";
+import type { StreamTable } from "../../../storage/metadata/stream_position.ts";
+import type { Tenant } from "../../../storage/metadata/tenants.ts";
+import type { ClientTenant } from "../../clients/client_tenant.ts";
 import type { RdbFile } from "../rdb_export/task.ts";
 import type { Session } from "../../clients/session.ts";
 import { Backlog } from "./backlog.ts";
@@ -28,6 +32,8 @@ type SyncPosition = readonly [id: Bytes, offset: number];
 /** A connected replica. */
 export interface Replica {
   readonly session: Session;
+  /** The login with which the replica has asked for the stream. A later AUTH does not change it. */
+  readonly login: ClientTenant;
   /** The port that the replica has announced with REPLCONF. */
   port: number;
   /** The offset that the replica has acknowledged; -1 before it has all data. */
@@ -38,17 +44,35 @@ export interface Replica {
   sentOffset: number;
 }
 
+/** What a client has said about itself by REPLCONF, before it asks for data. */
+export interface Announcement {
+  port?: number;
+  /** The kind of server, as far as it is known. */
+  target?: RdbTarget;
+  /** The client wants the file of a full sync, and no stream. */
+  isRdbOnly?: boolean;
+}
+
 export interface ReplicasOptions {
-  readonly config: Pick<ConfigStore, "number" | "follow">;
+  readonly config: Pick<ConfigStore, "number">;
   readonly rdb: RdbSource;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly identity: Identity;
-  readonly metadata: Pick<Metadata, "stream" | "source" | "settings">;
+  readonly tenant: () => Tenant;
+  readonly stream: StreamTable;
+  readonly source: SourceTable;
+  /** Whether this shard has all keys of the tenant. */
+  readonly isHome: () => boolean;
+  readonly syncs: SyncCounts;
+  readonly announcements: WeakMap<Session, Announcement>;
   readonly logTimeMs: () => number;
   /** Runs a command in the log, ahead of all commands submitted after this call. */
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
 }
+
+/** The syncs since the start. `refused`: a partial resync was requested, but not possible. */
+export type SyncCounts = Record<"full" | "partial" | "refused", number>;
 
 /** Writes the data of one log index as an RDB file, and reads it. */
 export interface RdbSource {
@@ -56,23 +80,15 @@ export interface RdbSource {
   readonly disk: Disk;
 }
 
-/** The replicas that follow this node by Redis's protocol: PSYNC, SYNC and REPLCONF. */
+/** The replicas that follow one tenant at this node by Redis's protocol: PSYNC, SYNC and REPLCONF. */
 export class Replicas {
   /**
    * The failure that last disconnected replicas; "" once a replica is online or the stream ends.
    */
   problem: Bytes = "";
   readonly backlog: Backlog = new Backlog();
-  /** The syncs since the start. `refused`: a partial resync was requested, but not possible. */
-  readonly syncs = { full: 0, partial: 0, refused: 0 };
   readonly #options: ReplicasOptions;
   readonly #replicas = new Map<Session, Replica>();
-  /** The ports announced by clients that are not replicas yet. */
-  readonly #ports = new WeakMap<Session, number>();
-  /** The kinds of servers, as far as REPLCONF has shown them. */
-  readonly #targets = new WeakMap<Session, RdbTarget>();
-  /** Clients that want the file of a full sync, and no stream. */
-  readonly #rdbOnlySessions = new WeakSet<Session>();
   #isLeader = false;
   /** These two concern the periodic step that `tick` logs: `ping`, `idle` or `off`. */
   #lastStepAtMs = 0;
@@ -80,13 +96,12 @@ export class Replicas {
 
   constructor(options: ReplicasOptions) {
     this.#options = options;
-    options.config.follow("repl-backlog-size", (bytes) => this.backlog.bytesMax = Number(bytes));
     this.backlog.onAdded = ({ run, offset, text }) => {
       for (const replica of this.#replicas.values()) {
         if (replica.run === 0) continue;
         // A snapshot or a full sync has left a gap in the stream, so the replica must resync.
         const hasGap = run !== replica.run || offset !== replica.sentOffset;
-        if (hasGap || !options.metadata.stream.isFollowed) replica.session.close(/* now */ true);
+        if (hasGap || !options.stream.isFollowed) replica.session.close(/* now */ true);
         else replica.session.sendBytes(text);
         replica.sentOffset = offset + text.length;
       }
@@ -104,13 +119,15 @@ export class Replicas {
 
   /** The id of the present stream; undefined while there is none. */
   get id(): string | undefined {
-    const { isOn, run } = this.#options.metadata.stream.state;
-    return isOn ? sha1Hex(`${this.#options.identity.clusterId} ${run}`) : undefined;
+    const { stream: { state: { isOn, run } }, identity, tenant } = this.#options;
+    if (!isOn) return undefined;
+    const { id } = tenant();
+    return sha1Hex(`${identity.clusterId} ${run}${id === DEFAULT_TENANT ? "" : ` ${id}`}`);
   }
 
   /** The position that the stream has reached. */
   get offset(): number {
-    return this.#options.metadata.stream.state.offset;
+    return this.#options.stream.state.offset;
   }
 
   roleChanged(isLeader: boolean): void {
@@ -119,27 +136,28 @@ export class Replicas {
 
   /** REPLCONF name value … */
   configure(session: Session, args: readonly Bytes[]): void {
+    const announced = this.#announcementOf(session);
     for (let at = 0; at + 1 < args.length; at += 2) {
       const name = args[at].toLowerCase();
       const value = Number(args[at + 1]);
       const replica = this.#replicas.get(session);
-      if (name === "listening-port") this.#ports.set(session, value);
-      const target = targetOf(name, args[at + 1], this.#targets.get(session));
+      if (name === "listening-port") announced.port = value;
+      const target = targetOf(name, args[at + 1], announced.target);
       // redis-cli --rdb names no port, and its file may go to any server.
-      const isServer = name === "version" || this.#ports.has(session);
-      if (target !== undefined && isServer) this.#targets.set(session, target);
-      if (name === "rdb-only" && value === 1) this.#rdbOnlySessions.add(session);
+      const isServer = name === "version" || announced.port !== undefined;
+      if (target !== undefined && isServer) announced.target = target;
+      if (name === "rdb-only" && value === 1) announced.isRdbOnly = true;
       if (name === "ack" && replica !== undefined) replica.offset = value;
     }
   }
 
   /**
    * Forwards a PUBLISH or SPUBLISH to replicas. The message goes through the log, like everything
-   * in the stream. A cluster that replicates from another server forwards only that server's
+   * in the stream. A tenant that replicates from another server forwards only that server's
    * messages.
    */
   publish(space: "channel" | "shard", channel: Bytes, message: Bytes): void {
-    const { stream, source } = this.#options.metadata;
+    const { stream, source } = this.#options;
     if (!stream.state.isOn || source.isFollowing) return;
     const name = space === "channel" ? "publish" : "spublish";
     // The stream is on, so all nodes know its command.
@@ -170,13 +188,20 @@ export class Replicas {
     session.type = "slave";
     session.replicationCommand = position === undefined ? "sync" : "psync";
     session.replyMode = "off";
-    const port = this.#ports.get(session) ?? 0;
-    const replica: Replica = { session, port, offset: -1, run: 0, sentOffset: 0 };
+    const { port = 0 } = this.#announcementOf(session);
+    const replica: Replica = {
+      session,
+      login: session.tenant,
+      port,
+      offset: -1,
+      run: 0,
+      sentOffset: 0,
+    };
     this.#replicas.set(session, replica);
     const { logger } = this.#options;
     this.#begin(replica, position).catch((error) => {
       const problem = messageOf(error);
-      logger.warn("a full sync to a Redis replica failed", { problem });
+      logger.warn("a full sync to a Redis replica failed", { tenant: this.tenantName, problem });
       if (!session.closed) this.problem = utf8Encode(`a full sync failed: ${problem}`);
       session.close(/* now */ true);
     });
@@ -188,18 +213,22 @@ export class Replicas {
   onStreamFailure(error: unknown): void {
     const problem = messageOf(error);
     this.problem = utf8Encode(`replicas were disconnected: ${problem}`);
-    this.#options.logger.error("replication stream failed: disconnecting replicas", { problem });
+    this.#options.logger.error("replication stream failed: disconnecting replicas", {
+      tenant: this.tenantName,
+      problem,
+    });
     for (const session of this.#replicas.keys()) session.close(/* now */ true);
   }
 
   /** Sends pings, and ends a stream without replicas. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
-    const { config, metadata: { stream, settings }, logTimeMs } = this.#options;
-    for (const [session, { offset }] of this.#replicas) {
+    const { config, stream, isHome, logTimeMs } = this.#options;
+    for (const [session, { login, offset, run }] of this.#replicas) {
       const timeoutMs = 1000 * (config.number("repl-timeout") || 60);
       // Replicas that used SYNC never acknowledge, so they cannot time out.
       const isSilent = offset >= 0 && nowMs - session.lastActiveMs > timeoutMs;
-      if (isSilent || settings.shards.isSharded) session.close(/* now */ true);
+      const hasEnded = run > 0 && !stream.state.isOn;
+      if (isSilent || hasEnded || !login.isValid || !isHome()) session.close(/* now */ true);
       if (session.closed) this.#replicas.delete(session);
     }
     if (!stream.state.isOn) this.problem = "";
@@ -220,15 +249,15 @@ export class Replicas {
 
   async #begin(replica: Replica, position?: SyncPosition): Promise<void> {
     const { session } = replica;
-    const { isFollowing, state: { link } } = this.#options.metadata.source;
+    const { isFollowing, state: { link } } = this.#options.source;
     // Two servers that replicate from each other would repeat full syncs forever.
     if (isFollowing && link !== "connected") {
       return session.sendBytes("-NOMASTERLINK Can't SYNC while not connected with my master\r\n");
     }
     const { backlog } = this;
-    const { stream } = this.#options.metadata;
-    if (position === undefined && this.#rdbOnlySessions.has(session)) {
-      return this.#sendOnlyFile(session);
+    const { stream } = this.#options;
+    if (position === undefined && this.#announcementOf(session).isRdbOnly) {
+      return this.#sendOnlyFile(replica);
     }
     const [wantedId, wantedOffset = 0] = position ?? [];
     const wantsThisStream = () => wantedId !== undefined && wantedId === this.id;
@@ -241,14 +270,14 @@ export class Replicas {
     if (wantsThisStream() && stream.isFollowed) {
       const missing = backlog.since(run, wantedOffset - 1, offset);
       if (missing !== undefined) {
-        this.syncs.partial++;
+        this.#options.syncs.partial++;
         session.sendBytes(`+CONTINUE ${this.id}\r\n`);
         return this.#goOnline(replica, missing);
       }
     }
     // The id "?" asks for a full sync.
-    if (wantedId !== undefined && wantedId !== "?") this.syncs.refused++;
-    this.syncs.full++;
+    if (wantedId !== undefined && wantedId !== "?") this.#options.syncs.refused++;
+    this.#options.syncs.full++;
     const release = backlog.hold();
     try {
       const reply = await this.#runStep("begin");
@@ -260,11 +289,11 @@ export class Replicas {
   }
 
   /** For `redis-cli --rdb`. */
-  async #sendOnlyFile(session: Session): Promise<void> {
+  async #sendOnlyFile(replica: Replica): Promise<void> {
+    const { session } = replica;
     const { rdb } = this.#options;
-    this.syncs.full++;
-    const writing = rdb.write({ isWanted: () => !session.closed });
-    const file = await this.#keepAlive(session, writing);
+    this.#options.syncs.full++;
+    const file = await this.#keepAlive(session, this.#writeFile(replica));
     try {
       session.sendBytes(`$${file.bytes}\r\n`);
       await this.#sendFile(session, rdb.disk, file);
@@ -278,11 +307,9 @@ export class Replicas {
   async #sendFullSync(replica: Replica, run: number, isPsync: boolean): Promise<void> {
     const { session } = replica;
     const { backlog } = this;
-    const { rdb, metadata: { stream } } = this.#options;
-    const target = this.#targets.get(session) ?? DEFAULT_TARGET;
-    const writing = rdb.write({ target, isWanted: () => !session.closed }).finally(() =>
-      this.#runStep("made")
-    );
+    const { rdb, stream } = this.#options;
+    const { target = DEFAULT_TARGET } = this.#announcementOf(session);
+    const writing = this.#writeFile(replica, target).finally(() => this.#runStep("made"));
     const file = await this.#keepAlive(session, writing);
     try {
       const { id } = this;
@@ -300,14 +327,37 @@ export class Replicas {
     }
   }
 
+  /** Writes the tenant's data as an RDB file. */
+  async #writeFile({ session, login }: Replica, target?: RdbTarget): Promise<RdbFile> {
+    const { rdb } = this.#options;
+    const tenant = login.id === DEFAULT_TENANT ? undefined : login.name;
+    const file = await rdb.write({ target, tenant, isWanted: () => !session.closed });
+    if (login.isValid) return file;
+    // The name may have passed to other data meanwhile.
+    rdb.disk.removeInBackground(file.path);
+    throw new Error("its tenant, or its password, no longer exists");
+  }
+
+  #announcementOf(session: Session): Announcement {
+    return this.#options.announcements.getOrInsertComputed(session, () => ({}));
+  }
+
+  /** Undefined for the default tenant. */
+  get tenantName(): Bytes | undefined {
+    return this.#options.tenant().name || undefined;
+  }
+
   #goOnline(replica: Replica, missing: readonly Bytes[]): void {
     for (const text of missing) replica.session.sendBytes(text);
-    const { run, offset } = this.#options.metadata.stream.state;
+    const { run, offset } = this.#options.stream.state;
     this.problem = "";
     replica.run = run;
     replica.sentOffset = offset;
     const { remoteAddress } = replica.session;
-    this.#options.logger.info("a Redis replica connected", { address: remoteAddress });
+    this.#options.logger.info("a Redis replica connected", {
+      tenant: this.tenantName,
+      address: remoteAddress,
+    });
   }
 
   /** Sends empty lines while the replica waits for an answer. */

@@ -12,17 +12,18 @@ import { resolve } from "../../../commands/table.ts";
 import { err, ErrorReply, OK, type Reply, Status } from "../../../resp/reply.ts";
 import { SINCE } from "../../../state_versions.ts";
 import {
-  DEFAULT_TENANT,
-  INDEX_DATABASE,
-  isInternal,
+  databaseId,
+  isStaging,
   stagingOf,
+  type TenantId,
+  tenantOf,
 } from "../../../storage/databases.ts";
 import type { SourceState, SourceTable } from "../../../storage/metadata/source.ts";
 import { Aborted } from "../../writes/undo.ts";
 
 /**
  * The internal log command for replication from a _source_, the Redis master that REPLICAOF names.
- * No client can send it.
+ * No client can send it. It concerns the tenant of the database in which it runs.
  */
 export const SOURCE_NAME = "\0source";
 
@@ -57,14 +58,17 @@ export const SOURCE: DataCommand = since(SINCE.redisReplication, {
   refusedOnReplica: false,
   isStep: true,
   run(context, [, name, ...args]) {
-    const { source } = context;
+    const source = context.sources?.of(context.tenantId);
     const step = STEPS.get(name);
     assert(source !== undefined && step !== undefined, "only a leader writes these words");
-    const reply = step(context, source, args);
-    context.isReplica = source.isFollowing;
-    return reply;
+    return step(context, source, args);
   },
 });
+
+/** Whether a logged command is REPLICAOF with an address. */
+export function isFollowStep(argv: readonly Bytes[]): boolean {
+  return argv[0] === SOURCE_NAME && argv[1] === "follow";
+}
 
 /** Makes a step do nothing unless its first argument is the number of the current REPLICAOF. */
 function ifCurrentRun(step: Step): Step {
@@ -77,13 +81,13 @@ function ifCurrentRun(step: Step): Step {
 
 /** `follow host port`: REPLICAOF host port */
 function follow(context: DataContext, source: SourceTable, [host, port]: readonly Bytes[]): Reply {
-  if (context.tenants.size > 0) {
+  if (context.tenants.size > 0 && context.version < SINCE.tenantReplication) {
     return err("A cluster with tenants cannot follow another server: use balsa import --tenant");
   }
   const { state } = source;
   const isSame = state.host === host && state.port === Number(port) && state.link !== "stopped";
   if (isSame) return new Status("OK Already connected to specified master");
-  clearStagingDatabases(context);
+  clearStagingDatabases(context, context.tenantId);
   source.update({
     run: state.run + 1,
     host,
@@ -98,7 +102,7 @@ function follow(context: DataContext, source: SourceTable, [host, port]: readonl
 
 /** `leave`: REPLICAOF NO ONE */
 function leave(context: DataContext, source: SourceTable): Reply {
-  clearStagingDatabases(context);
+  clearStagingDatabases(context, context.tenantId);
   source.stopFollowing();
   return OK;
 }
@@ -110,14 +114,14 @@ function link(
   [state, problem]: readonly Bytes[],
 ): Reply {
   // The connection of an incomplete full sync has ended.
-  if (context.version >= SINCE.atomicSourceWrites) clearStagingDatabases(context);
+  if (context.version >= SINCE.atomicSourceWrites) clearStagingDatabases(context, context.tenantId);
   source.update({ link: state as SourceState["link"], problem });
   return DONE;
 }
 
 /** `load run`: a full sync begins. Returns its number, the argument `load` of the next steps. */
 function load(context: DataContext, source: SourceTable): Reply {
-  clearStagingDatabases(context);
+  clearStagingDatabases(context, context.tenantId);
   const loads = source.state.loads + 1;
   source.update({ link: "sync", problem: "", loads });
   return loads;
@@ -131,7 +135,7 @@ function keys(context: DataContext, source: SourceTable, args: readonly Bytes[])
   let refusal: ErrorReply | undefined;
   for (let at = 1; at < args.length && refusal === undefined; at += 5) {
     const [db, key, expireAtMs, version, content] = args.slice(at, at + 5);
-    context.db = stagingOf(Number(db));
+    context.db = stagingOf(databaseId(context.tenantId, Number(db)));
     const atMs = expireAtMs === "" ? undefined : Number(expireAtMs);
     context.ops.del(context.db, key);
     if (loadValue(context, key, content, Number(version), atMs)) continue;
@@ -154,7 +158,7 @@ function part(context: DataContext, source: SourceTable, args: readonly Bytes[])
   assert(!(command instanceof ErrorReply) && command.path === "write", "a part is a known write");
   const { notifier } = context;
   context.notifier = undefined;
-  context.db = stagingOf(Number(db));
+  context.db = stagingOf(databaseId(context.tenantId, Number(db)));
   const reply = commandAt(context.version, command).run(context, argv);
   if (expireAtMs !== "") loadExpiry(context, key, Number(expireAtMs));
   context.notifier = notifier;
@@ -167,17 +171,18 @@ function part(context: DataContext, source: SourceTable, args: readonly Bytes[])
 function loaded(context: DataContext, source: SourceTable, args: readonly Bytes[]): Reply {
   const [loadNumber, id, offset, db, ...libraries] = args;
   if (source.state.loads !== Number(loadNumber)) return STALE;
-  const refusal = context.scripting?.librariesOf(DEFAULT_TENANT)
+  const { ops, tenant } = context;
+  const refusal = context.scripting?.librariesOf(tenant.id)
     .restore(libraries, "flush", context.version);
   if (refusal !== undefined) return refusal;
-  const { ops } = context;
-  for (let db = 0; db < context.databaseCount; db++) {
+  for (let number = 0; number < tenant.traits.databaseCount(context.databaseCount); number++) {
+    const db = databaseId(tenant.id, number);
     if (ops.size(db) + ops.size(stagingOf(db)) > 0) ops.swap(db, stagingOf(db));
   }
-  clearStagingDatabases(context);
-  context.held?.flush(() => true);
+  clearStagingDatabases(context, context.tenantId);
+  context.held?.flush((db) => tenantOf(db) === tenant.id);
   context.onFlush();
-  context.stream?.restart();
+  context.streams?.of(tenant.id).restart();
   source.update({
     id,
     offset: Number(offset),
@@ -209,7 +214,7 @@ function commands(context: DataContext, source: SourceTable, args: readonly Byte
   let problem = "";
   for (let at = 4; at < args.length && problem === "";) {
     const end = at + 2 + Number(args[at + 1]);
-    context.db = Number(args[at]);
+    context.db = databaseId(context.tenantId, Number(args[at]));
     problem = runSourceCommand(context, args.slice(at + 2, end));
     at = end;
   }
@@ -232,7 +237,7 @@ function runSourceCommand(context: DataContext, argv: readonly Bytes[]): Bytes {
   if (command instanceof ErrorReply) return command.text;
   if (command.name === "publish" || command.name === "spublish") {
     const space = command.name === "publish" ? "channel" : "shard";
-    context.scripting?.outlets.publish(DEFAULT_TENANT, space, argv[1], argv[2]);
+    context.scripting?.outlets.publish(context.tenantId, space, argv[1], argv[2]);
     context.effects?.add(argv);
     return "";
   }
@@ -243,9 +248,9 @@ function runSourceCommand(context: DataContext, argv: readonly Bytes[]): Bytes {
   return reply instanceof ErrorReply ? `'${quotedStart(argv[0])}' failed: ${reply.text}` : "";
 }
 
-/** Empties the databases that a full sync is loaded into. */
-export function clearStagingDatabases({ ops }: Pick<DataContext, "ops">): void {
-  for (const db of ops.databases()) {
-    if (isInternal(db) && db < INDEX_DATABASE && ops.size(db) > 0) ops.deleteAll(db);
+/** Empties the databases that a full sync is loaded into: those of a tenant, or else all. */
+export function clearStagingDatabases({ ops }: Pick<DataContext, "ops">, tenant?: TenantId): void {
+  for (const db of ops.databases().filter(isStaging)) {
+    if ((tenant === undefined || tenantOf(db) === tenant) && ops.size(db) > 0) ops.deleteAll(db);
   }
 }

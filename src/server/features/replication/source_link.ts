@@ -1,11 +1,12 @@
 import { type DataCommand, isRefusedAtReplica, READ_ONLY } from "../../../commands/command.ts";
-import type { Rule, Verdict } from "../../admission/rule.ts";
+import type { Verdict } from "../../admission/rule.ts";
 import type { TlsClientOptions } from "../../../sockets/types.ts";
 import { type Bytes, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
 import { type Clock } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/log.ts";
 import type { ConfigStore } from "../../../commands/config/store.ts";
 import { STANDALONE_HINT } from "../../../commands/discovery/standalone_hint.ts";
+import type { SourceSetting } from "../../../commands/tenant_admin/parameters.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import type { SourceTable } from "../../../storage/metadata/source.ts";
 import { CannotFollow } from "./full_sync.ts";
@@ -28,7 +29,7 @@ const MASTER_DOWN = new ErrorReply(
 
 /** The parts of the connection's configuration that come from flags and listeners. */
 export interface SourceSetup {
-  /** --replicaof, for a cluster that has never received a REPLICAOF. */
+  /** --replicaof, for a default tenant that has never received a REPLICAOF. */
   readonly initial?: readonly [host: Bytes, port: number];
   /** The certificates for tls-replication, or why this node must not use it. */
   readonly tls: () => TlsClientOptions | string;
@@ -38,6 +39,10 @@ export interface SourceSetup {
 
 export interface SourceLinkOptions {
   readonly config: Pick<ConfigStore, "text" | "number" | "flag">;
+  /** The tenant's value of a parameter. */
+  readonly setting: (name: SourceSetting) => Bytes;
+  /** The tenant's name, for the server log; undefined for the default tenant. */
+  readonly tenantName?: Bytes;
   readonly sourceSetup?: SourceSetup;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -49,12 +54,12 @@ export interface SourceLinkOptions {
   readonly databaseCount: () => number;
   /** Whether so many changes are unflushed that further ones must wait. */
   readonly mustWait: () => boolean;
-  /** Runs a command in the log. */
+  /** Runs a command in the log, in a database of the tenant. */
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
 }
 
-/** The server that REPLICAOF names. The leader keeps a connection to it, and logs what it sends. */
-export class SourceLink implements Rule {
+/** The source of one tenant. The leader keeps a connection to it, and logs what it sends. */
+export class SourceLink {
   readonly #options: SourceLinkOptions;
   /** The replication state, as of this node's applied index. */
   readonly table: SourceTable;
@@ -93,18 +98,14 @@ export class SourceLink implements Rule {
     return Math.floor((this.#options.clock.monotonicMs() - heardAtMs) / 1000);
   }
 
-  get isActive(): boolean {
-    return this.table.isFollowing;
-  }
-
-  /** Rejects the requests that are not allowed while the cluster is a replica. */
+  /** Rejects the requests that are not allowed while the tenant is a replica. */
   check({ session, command, argv }: ClientRequest): Verdict {
     const isExec = command.name === "exec";
     const isWrite = isExec
       ? session.transaction?.hasWrites === true
       : isRefusedAtReplica(command, argv);
     if (isWrite) return READ_ONLY;
-    const servesStale = this.#options.config.flag("replica-serve-stale-data");
+    const servesStale = this.#options.setting("replica-serve-stale-data") === "yes";
     if (this.table.state.link === "connected" || servesStale) return "run";
     const queued = isExec ? session.transaction?.commands ?? [] : [{ command }];
     return queued.some(({ command: each }) => each.path !== "local" || each.name === "ping")
@@ -119,11 +120,11 @@ export class SourceLink implements Rule {
 
   /** REPLICAOF NO ONE. */
   async leave(): Promise<Reply> {
-    const { config, logger } = this.#options;
+    const { config, logger, tenantName } = this.#options;
     const wasFollowing = this.table.isFollowing;
     const reply = await this.#runStep(["leave"]);
     if (wasFollowing && !(reply instanceof ErrorReply) && config.flag("cluster-enabled")) {
-      logger.info("replication has ended", { hint: STANDALONE_HINT });
+      logger.info("replication has ended", { tenant: tenantName, hint: STANDALONE_HINT });
     }
     return reply;
   }
@@ -178,10 +179,8 @@ export class SourceLink implements Rule {
     const isExpected = error instanceof CannotFollow;
     const problem = isExpected ? error.message : utf8Encode(`unexpected error: ${String(error)}`);
     this.#stopReason = problem;
-    const { host, port } = this.table.state;
     this.#options.logger.error("replication has stopped: send REPLICAOF to restart it", {
-      host: utf8Decode(host),
-      port,
+      ...this.#logFields,
       problem,
       ...!isExpected && error instanceof Error ? { thrown: error.stack } : {},
     });
@@ -189,9 +188,8 @@ export class SourceLink implements Rule {
 
   /** Replicates over one connection until it ends. */
   async #connect(): Promise<void> {
-    const { logger, clock, config, sourceSetup } = this.#options;
-    const { run, host, port } = this.table.state;
-    const fields = { host: utf8Decode(host), port };
+    const { logger, clock, config, setting, sourceSetup } = this.#options;
+    const { run } = this.table.state;
     if (this.#stopReason !== undefined) {
       await this.#proposeState(run, "stopped", this.#stopReason);
       return;
@@ -204,9 +202,9 @@ export class SourceLink implements Rule {
     }
     const { state } = this.table;
     if (state.run !== run || state.link !== "connect" || !this.#isLeader) return;
-    const user = config.text("masteruser");
-    const password = config.text("masterauth");
-    const tls = config.flag("tls-replication") ? sourceSetup?.tls() ?? {} : undefined;
+    const user = setting("masteruser");
+    const password = setting("masterauth");
+    const tls = setting("tls-replication") === "yes" ? sourceSetup?.tls() ?? {} : undefined;
     if (typeof tls === "string") return this.#stopWithError(new CannotFollow(tls));
     const authArgs = user === "" ? [password] : [user, password];
     const session = new SourceSession({
@@ -225,7 +223,7 @@ export class SourceLink implements Rule {
       onReceived: this.#options.onReceived,
     });
     this.#session = session;
-    if (state.problem === "") logger.info("connecting to the replication source", fields);
+    if (state.problem === "") logger.info("connecting to the replication source", this.#logFields);
     try {
       await session.follow();
     } catch (error) {
@@ -244,6 +242,8 @@ export class SourceLink implements Rule {
   /** The connection has ended for a transient reason. */
   async #onConnectionLost(session: SourceSession, reason: Bytes): Promise<void> {
     session.close();
+    // REPLICAOF, or the removal of the tenant, has closed the connection.
+    if (session.run !== this.table.state.run) return;
     const { clock, logger } = this.#options;
     if (clock.monotonicMs() - session.receivingSinceMs >= STABLE_MS) this.#failedSyncs = 0;
     else if (session.isFullSync) this.#failedSyncs++;
@@ -253,13 +253,17 @@ export class SourceLink implements Rule {
         this.#retryDelayMs / 1000
       } s)`;
     }
-    const { host, port, link, problem: knownProblem } = this.table.state;
+    const { link, problem: knownProblem } = this.table.state;
     if (problem !== knownProblem) {
-      const fields = { host: utf8Decode(host), port, problem };
-      logger.warn("no connection to the replication source", fields);
+      logger.warn("no connection to the replication source", { ...this.#logFields, problem });
     }
     const isLogged = link === "connect" && problem === knownProblem;
     if (this.#mayPropose && !isLogged) await this.#proposeState(session.run, "connect", problem);
+  }
+
+  get #logFields(): { tenant?: Bytes; host: string; port: number } {
+    const { host, port } = this.table.state;
+    return { tenant: this.#options.tenantName, host: utf8Decode(host), port };
   }
 
   get #mayPropose(): boolean {

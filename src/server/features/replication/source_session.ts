@@ -5,16 +5,18 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { quotedStart } from "../../../commands/help.ts";
 import { isTooMuchMemory, tooLargeToCopy } from "../../../commands/memory_limit.ts";
 import { RdbFileError, ValueTooLarge } from "../../../commands/rdb/file_reader.ts";
+import { TENANT_REMOVED } from "../../../commands/tenants/limits.ts";
 import { ProtocolError, RequestDecoder } from "../../../resp/decoder.ts";
 import { encodeRequest } from "../../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import type { SourceState } from "../../../storage/metadata/source.ts";
+import { FAILED, WORK_LIMIT_EXCEEDED } from "../../writes/undo.ts";
 import { CannotFollow, readFile, SyncedData, type SyncStep } from "./full_sync.ts";
 import { STALE } from "./source_command.ts";
 import { SourceError, SourceSocket } from "./source_socket.ts";
 import { describeWrite, SourceStream } from "./source_stream.ts";
 
-/** A newer REPLICAOF, or commands that another leader has logged, made this connection obsolete. */
+/** A newer REPLICAOF, another leader's commands or the tenant's removal has ended this connection. */
 export class Superseded extends Error {}
 
 export interface SourceSessionOptions extends
@@ -209,7 +211,7 @@ export class SourceSession {
   /** Runs a step in the log. Throws unless it was done. `what` names its data in an error. */
   async #submit(step: Bytes, args: readonly Bytes[], what = "the full sync"): Promise<Reply> {
     const reply = await this.#runWhenReady([step, String(this.run), ...args]);
-    if (reply === STALE) throw new Superseded();
+    if (reply === STALE || reply === TENANT_REMOVED) throw new Superseded();
     if (!(reply instanceof ErrorReply)) return reply;
     if (TRANSIENT.test(reply.text)) throw new SourceError(`the log refuses writes: ${reply.text}`);
     if (isTooMuchMemory(reply)) {
@@ -226,7 +228,10 @@ export class SourceSession {
     for (let retries = 0;; retries++) {
       while (mustWait() && !this.#isClosed) await sleep(clock, FLUSH_POLL_MS);
       const reply = await runStep(args);
-      const mayRepeat = reply instanceof ErrorReply && WITHOUT_EFFECT.test(reply.text);
+      // The commands of other tenants may have used up the entry, which then refuses all the rest.
+      const isUndone = reply === FAILED || reply === WORK_LIMIT_EXCEEDED;
+      const mayRepeat = (isUndone && retries === 0) ||
+        (reply instanceof ErrorReply && WITHOUT_EFFECT.test(reply.text));
       if (!mayRepeat || this.#isClosed || retries === RETRIES_MAX) return reply;
       await sleep(clock, RETRY_MS);
     }

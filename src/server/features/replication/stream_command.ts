@@ -2,13 +2,15 @@ import { assert } from "../../../base/assert.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import { since } from "../../../commands/since.ts";
 import { SINCE } from "../../../state_versions.ts";
+import { DEFAULT_TENANT } from "../../../storage/databases.ts";
 
 /** The name of `STREAM` in the log. */
 export const STREAM_NAME = "\0stream";
 
 /**
  * The internal command that controls the replication stream, which Redis replicas read after PSYNC.
- * It has nothing to do with the stream data type.
+ * It has nothing to do with the stream data type. It concerns the tenant of the database in which
+ * it runs.
  *
  * Every node derives that stream from the log, and must have the same bytes at the same offsets, so
  * that a replica can resume at any node. So whatever else changes the stream goes through the log
@@ -31,9 +33,13 @@ export const STREAM: DataCommand = since(SINCE.redisReplication, {
   refusedOnReplica: false,
   isStep: true,
   run(context, [, step, ...args]) {
-    const { stream, effects, logTimeMs: usedAtMs } = context;
+    const { tenantId, effects, logTimeMs: usedAtMs } = context;
+    const stream = context.streams?.of(tenantId);
     assert(stream !== undefined, "it runs where the state is changed");
-    const { run, isOn, syncs } = stream.state;
+    const { isOn, syncs } = stream.state;
+    // A named tenant's position is deleted with its data, but a replication id must never recur.
+    const runMin = tenantId === DEFAULT_TENANT ? 0 : context.ops.applied.index;
+    const run = Math.max(stream.state.run, runMin);
     switch (step) {
       case "begin":
         stream.update({ isIdle: undefined });

@@ -1,5 +1,5 @@
 import { Buffer } from "node:buffer";
-import { type Bytes, sliceBytes, writeBytes } from "../../../base/bytes.ts";
+import { type Bytes, sliceBytes, utf8Decode, utf8Encode, writeBytes } from "../../../base/bytes.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
 import { type TenantId, tenantOf } from "../../../storage/databases.ts";
 import type { RawKey, TreeCounters, TreeEntry } from "../../../storage/keys/raw_keys.ts";
@@ -10,6 +10,8 @@ import type { Position } from "../../../storage/pages/tree.ts";
 import { NO_EXPIRY } from "../../../storage/redis_operations.ts";
 import type { KeyType } from "../../../storage/types.ts";
 import type { StoredReply } from "../../../storage/metadata/idempotency.ts";
+import type { ScriptOrigin, StoredScript } from "../../../storage/metadata/scripts.ts";
+import { Aborted } from "../../writes/undo.ts";
 import { storeReply } from "../../../commands/transactions/idempotent.ts";
 
 /*
@@ -25,6 +27,11 @@ import { storeReply } from "../../../commands/transactions/idempotent.ts";
  *   e position value                    sets an entry
  *   c numbers encoding                  closes the tree: it is consistent, with these counters
  *   i tenant key fingerprint due reply  remembers the reply of an idempotency key
+ *   n tenant json                       replaces the definitions of a tenant's search indexes
+ *   l tenant json                       replaces a tenant's function libraries
+ *   k tenant                            deletes a tenant's cached scripts
+ *   p tenant sha1 text origin           caches a script
+ *   g db lineage                        sets the lineage of the database's SCAN cursors
  *
  * A tree holds a value that is not sent as one string. A position in it is `section u8, key f64,
  * tag f64, name`. A tree that is not closed has the size 0, and nothing of it expires.
@@ -101,6 +108,27 @@ export class ChunkWriter {
     this.#add(["i", String(tenant), key, fingerprint, String(this.#shift.expiry(dueAtMs)), reply]);
   }
 
+  /** `json`: the tenant's `SearchDefinitions`. */
+  search(tenant: TenantId, json: string): void {
+    this.#add(["n", String(tenant), utf8Encode(json)]);
+  }
+
+  libraries(tenant: TenantId, codes: readonly Bytes[]): void {
+    this.#add(["l", String(tenant), JSON.stringify(codes)]);
+  }
+
+  clearScripts(tenant: TenantId): void {
+    this.#add(["k", String(tenant)]);
+  }
+
+  script({ tenant, sha1, text, origin }: StoredScript): void {
+    this.#add(["p", String(tenant), sha1, text, origin]);
+  }
+
+  lineage(db: number, lineage: number): void {
+    this.#add(["g", String(db), String(lineage)]);
+  }
+
   #add(args: readonly Bytes[]): void {
     for (const arg of args) {
       this.args.push(arg);
@@ -133,9 +161,16 @@ const ARITIES: Readonly<Record<Bytes, number>> = {
   e: 2,
   c: 2,
   i: 5,
+  n: 2,
+  l: 2,
+  k: 1,
+  p: 4,
+  g: 2,
 };
 /** The kinds of items that name a key. */
 const KEY_ITEMS = "xsto";
+/** The kinds of items with the definitions of a tenant. */
+const DEFINITION_ITEMS = "nlkp";
 
 /** Applies a chunk on the target. */
 export class ChunkLoader {
@@ -159,6 +194,8 @@ export class ChunkLoader {
       at += ARITIES[kind];
       if (kind === "d") this.#db = Number(item[0]);
       else if (kind === "i") this.#storeReply(item);
+      else if (kind === "g") this.#setLineage(Number(item[0]), Number(item[1]));
+      else if (DEFINITION_ITEMS.includes(kind)) this.#define(kind, Number(item[0]), item.slice(1));
       else if (!this.#tenantExists(tenantOf(this.#db))) continue;
       else if (KEY_ITEMS.includes(kind)) this.#loadKey(kind, item);
       else if (this.#openTree !== undefined) this.#editTree(this.#openTree, kind, item);
@@ -180,6 +217,8 @@ export class ChunkLoader {
       this.missing.push(String(db), key);
       return;
     }
+    // The indexes read the key at the end of the entry, and skip it while its tree is open.
+    this.#context.search!.onKeyChanged(db, key);
     if (kind === "x") return raw.remove(db, key);
     addCount(this.counts, db, 1, /* hasExpiry */ Boolean(expiry));
     if (kind === "s") {
@@ -205,6 +244,23 @@ export class ChunkLoader {
     // The open tree was counted without an expiry.
     addCount(this.counts, db, -1, /* hasExpiry */ false);
     addCount(this.counts, db, 1, expireAtMs !== NO_EXPIRY);
+  }
+
+  #setLineage(db: number, lineage: number): void {
+    if (this.#tenantExists(tenantOf(db))) this.#context.ops.raw.setLineage(db, lineage);
+  }
+
+  #define(kind: Bytes, tenant: TenantId, [first, text, origin]: readonly Bytes[]): void {
+    const { ops, search, scripting, version } = this.#context;
+    if (!this.#tenantExists(tenant) || ops.shards.isSpread(tenant)) return;
+    if (kind === "n") search!.define(tenant, JSON.parse(utf8Decode(first)));
+    else if (kind === "k") scripting!.clear(tenant);
+    else if (kind === "l") {
+      const refusal = scripting!.librariesOf(tenant).restore(JSON.parse(first), "flush", version);
+      if (refusal !== undefined) throw new Aborted(refusal);
+    } else if (scripting!.table.find(tenant, first) === undefined) {
+      scripting!.table.add(tenant, first, text, origin as ScriptOrigin);
+    }
   }
 
   #storeReply([tenant, key, fingerprint, dueAtMs, reply]: readonly Bytes[]): void {

@@ -1,5 +1,5 @@
 import { maxOf } from "../../../base/arrays.ts";
-import { overlap, rangesOf, slotMask, type SlotRange } from "../../../base/slots.ts";
+import { merged, overlap, type SlotRange } from "../../../base/slots.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../../commands/config/change.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
@@ -110,7 +110,7 @@ export const CLAIM_STEPS = {
     if (superseding.length > 0) applyClaims(context, superseding);
     if (ceded.length > 0) discardKeys(context, ceded);
     if (ceded.length > 0 && (findings.hasServed || unconfirmed.length > 0)) {
-      const slots = rangesOf(slotMask([...state.lostWrites?.slots ?? [], ...ceded]));
+      const slots = merged([...state.lostWrites?.slots ?? [], ...ceded]);
       shards.update({
         lostWrites: { slots, untilMs: state.lostWrites?.untilMs ?? context.wallMs },
       });

@@ -1,7 +1,7 @@
 import { pushAll } from "../../../base/arrays.ts";
 import { sleep } from "../../../base/clock.ts";
 import { formatRanges, type SlotRange } from "../../../base/slots.ts";
-import { shortShardId } from "../../../commands/shards_view.ts";
+import { shortShardId } from "../../../base/placement.ts";
 import { ErrorReply } from "../../../resp/reply.ts";
 import {
   type ShardId,

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { keySlot, rangesOf, slotMask, type SlotRange } from "../../../base/slots.ts";
+import { intersection, type SlotRange } from "../../../base/slots.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
 import { OK, type Reply } from "../../../resp/reply.ts";
 import { isInternal } from "../../../storage/databases.ts";
@@ -14,6 +14,7 @@ import {
 import { highestClaims } from "./holdings.ts";
 import { ROSTER_STEPS, type RosterCopy } from "./roster_steps.ts";
 import { SOURCE_STEPS } from "./source_steps.ts";
+import { dropForeignDefinitions } from "./tenant_definitions.ts";
 
 /** The size of one step of a scan over all keys of a database. */
 export const SCAN_PAGE = { count: 1024, gapsMax: 4096 } as const;
@@ -40,14 +41,14 @@ export function* foreignKeys(ops: DataContext["ops"]): Generator<[db: number, ke
   for (const db of ops.databases().filter((db) => !isInternal(db))) {
     for (let before = Infinity; before !== 0;) {
       const { next, found } = ops.raw.page(db, { ...SCAN_PAGE, before });
-      yield [db, found.map(({ key }) => key).filter((key) => isForeign(ops, key))];
+      yield [db, found.map(({ key }) => key).filter((key) => isForeign(ops, db, key))];
       before = next;
     }
   }
 }
 
-function isForeign({ shards }: DataContext["ops"], key: Bytes): boolean {
-  return shards.ownerOf(keySlot(key)) !== shards.state.self;
+function isForeign({ shards }: DataContext["ops"], db: number, key: Bytes): boolean {
+  return shards.ownerOf(shards.slotOf(db, key)) !== shards.state.self;
 }
 
 /**
@@ -77,8 +78,7 @@ export const COPY_STEPS = {
     const { self: original, runs, hidden } = shards.state;
     if (original === self) return OK;
     const receivedSlots = hidden.flatMap(({ phase, slots }) => phase === "complete" ? slots : []);
-    const completeMask = slotMask([...slotsOf(runs, original), ...receivedSlots]);
-    const keptSlots = rangesOf(slotMask(slots).map((bit, slot) => bit & completeMask[slot]));
+    const keptSlots = intersection(slots, [...slotsOf(runs, original), ...receivedSlots]);
     const claims = keptSlots.map((range): SlotRun => [...range, original, 1]);
     shards.update({ runs: highestClaims(claims), hidden: [], moves: [] });
     return OK;
@@ -102,6 +102,8 @@ export const COPY_STEPS = {
       shards.update({ ...NO_SHARDS, self, runs, roster: { ...roster, version: 0 } });
       shards.clearOptional();
     }
-    return ROSTER_STEPS.adopt(context, place);
+    const reply = ROSTER_STEPS.adopt(context, place);
+    dropForeignDefinitions(context);
+    return reply;
   },
 };

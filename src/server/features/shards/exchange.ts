@@ -1,3 +1,4 @@
+import { allSlots } from "../../../base/placement.ts";
 import type { Problem } from "../../../commands/server/cluster_view.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import {
@@ -12,6 +13,7 @@ import { ownershipProblems, shardDown, shardsDiffer, shardUnchecked } from "./pr
 import {
   ANSWER_TIMEOUT_MS,
   GRACE_MS,
+  knowsPlacement,
   ownReport,
   REFRESH_MS,
   reportFor,
@@ -31,6 +33,8 @@ export interface ExchangeListener {
   onListed(): void;
   /** The leader of a shard in the roster reports that its state is not sharded. */
   onUnshardedPeer(report: ShardReport): Promise<unknown>;
+  /** On the first shard: the roster is still that of 0.9.0, but no shard runs that release. */
+  onAllUpgraded(): void;
 }
 
 /** This leader's contact with another shard. */
@@ -40,6 +44,8 @@ interface Contact {
   hasAgreed?: boolean;
   /** When the shard's leader last sent a report; at first, when this contact was created. */
   heardAtMs: number;
+  /** When the first request since then failed. */
+  failedAtMs?: number;
   /** When the shard last sent a report that was at least as recent as the hints. */
   upToDateAtMs: number;
   /**
@@ -77,11 +83,16 @@ export class ReportExchange {
     options.calls.on("report", async ([, json]) => {
       if (json === undefined) return toJson(this.report());
       const report = fromJson<ShardReport>(json);
-      if (options.ops.shards.state.self === "") listener.onListed();
+      this.noteCallFromRoster();
       await this.#receive(report);
       return toJson(reportFor(this.report(), report));
     });
     options.calls.on("roster", () => toJson(this.rosterCopy()));
+  }
+
+  /** Call it for each request that a shard sends only to the members of its roster. */
+  noteCallFromRoster(): void {
+    if (this.#options.ops.shards.state.self === "") this.#listener.onListed();
   }
 
   report(): ShardReport {
@@ -133,14 +144,22 @@ export class ReportExchange {
 
   /** Compares the latest reports of all reachable shards, and updates `#findings`. */
   #compare(own: ShardReport, nowMs: number): void {
-    const { nodes } = this.#options.ops.shards.state;
+    const { nodes, roster } = this.#options.ops.shards.state;
     const reports = [...this.#contacts].flatMap(([id, { report }]) =>
       report === undefined || nodes[id]?.isDown ? [] : [report]
     );
     const holders = [own, ...reports].map(({ id, claims, released }) => {
       return { id, slots: slotsOf(claims, id), released };
     });
-    const slotProblems = ownershipProblems(holders, reports.length === this.#contacts.size);
+    const isComplete = reports.length === this.#contacts.size;
+    const slotProblems = ownershipProblems(
+      holders,
+      isComplete ? allSlots(roster.placement) : undefined,
+    );
+    const isUpgraded = isComplete && [own, ...reports].every(knowsPlacement);
+    if (isUpgraded && roster.placement === undefined && roster.shards[0].id === own.id) {
+      this.#listener.onAllUpgraded();
+    }
     for (const contact of this.#contacts.values()) {
       if (!reports.includes(contact.report!)) contact.hasAgreed = false;
       else if (slotProblems.length === 0) contact.hasAgreed = true;
@@ -173,7 +192,7 @@ export class ReportExchange {
     }
     if (!hasLeaderAnswered) await this.#markForeign(id);
     const nowMs = clock.monotonicMs();
-    const isDown = nowMs - contact.heardAtMs > GRACE_MS;
+    const isDown = !hasLeaderAnswered && recordFailure(contact, nowMs);
     if (isDown && state.nodes[id]?.isDown !== true && this.#options.leadingTerm() !== 0) {
       await run(step("down", id));
     }
@@ -206,7 +225,11 @@ export class ReportExchange {
     if (!report.isLeader || !isInRoster(state, id)) return false;
     const contact = this.#contacts.get(id);
     const hasNewClaims = `${contact?.report?.claims}` !== `${claims}` || !contact?.report;
-    if (contact !== undefined) Object.assign(contact, { report, heardAtMs: clock.monotonicMs() });
+    if (contact !== undefined) {
+      const heardAtMs = clock.monotonicMs();
+      if (isSilent(contact, heardAtMs)) contact.hasAgreed = false;
+      Object.assign(contact, { report, heardAtMs, failedAtMs: undefined });
+    }
     if (contact !== undefined && hasNewClaims) this.#listener.wake();
     const nodes = this.#nodesOf(report, contact);
     const newsCount = Object.keys(hintsFrom(state, { id, nodes, claims })).length +
@@ -236,9 +259,9 @@ export class ReportExchange {
   /**
    * The problems between this shard and the others. Only a leader compares shards. Reports are
    * taken at different times, so a difference counts only if it persists. Until then, a shard that
-   * has just answered counts as unchecked.
+   * has just answered counts as unchecked. So does a silent shard that is not marked as down yet.
    */
-  problems(): Problem[] {
+  problems(tenantsOn: (id: ShardId) => readonly string[]): Problem[] {
     const { ops: { shards: { state } }, clock, leadingTerm } = this.#options;
     const nowMs = clock.monotonicMs();
     const lastingProblems = [...this.#findings.values()].filter(({ problem, sinceMs }) =>
@@ -246,14 +269,30 @@ export class ReportExchange {
     ).map(({ problem }) => problem);
     const isDisputed = lastingProblems.some(({ code }) => code.startsWith("slots_"));
     const contactProblems = state.roster.shards.flatMap(({ id }) => {
-      if (state.nodes[id]?.isDown) return [shardDown(state, id)];
+      if (state.nodes[id]?.isDown) return [shardDown(state, id, tenantsOn(id))];
       if (id === state.self || leadingTerm() === 0) return [];
       const contact = leadingTerm() === this.#term ? this.#contacts.get(id) : undefined;
-      const isChecked = contact?.report !== undefined && (contact.hasAgreed || isDisputed);
+      const isChecked = contact?.report !== undefined && (contact.hasAgreed || isDisputed) &&
+        !isSilent(contact, nowMs);
       return isChecked ? [] : [shardUnchecked(id)];
     });
     return [...contactProblems, ...lastingProblems];
   }
+}
+
+/** Whether a shard's next report is long overdue. A request for it may not have failed yet. */
+function isSilent({ heardAtMs }: Contact, nowMs: number): boolean {
+  return nowMs - heardAtMs >= REFRESH_MS + GRACE_MS;
+}
+
+/**
+ * Notes a request that the shard's leader has not answered. Returns whether the shard is down. The
+ * age of its last report is not enough, as it includes the time until it was asked again.
+ */
+function recordFailure(contact: Contact, nowMs: number): boolean {
+  contact.failedAtMs ??= nowMs;
+  return nowMs - contact.heardAtMs > GRACE_MS &&
+    nowMs - contact.failedAtMs > GRACE_MS - ANSWER_TIMEOUT_MS;
 }
 
 /** A starting node may lead before it listens for clients. Use its last known ports until then. */

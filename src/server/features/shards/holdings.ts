@@ -1,9 +1,15 @@
 // Decides which shard gets each slot, from shard states that were taken at different times.
 import { maxOf } from "../../../base/arrays.ts";
-import { rangesOf, slotMask, type SlotRange, SLOTS } from "../../../base/slots.ts";
 import {
+  difference,
+  intersection,
+  rangeIndexOf,
+  type SlotRange,
+  SLOTS,
+} from "../../../base/slots.ts";
+import {
+  covering,
   type Move,
-  runIndexOf,
   type ShardId,
   type ShardState,
   type SlotRun,
@@ -22,7 +28,8 @@ export interface Successor {
 
 /** All slots, each with its claim of the highest epoch. Without a claim, the owner is "". */
 export function highestClaims(claims: readonly SlotRun[]): readonly SlotRun[] {
-  return withClaims([[0, SLOTS - 1, "", 0]], claims.filter(([, , owner]) => owner !== ""));
+  const unowned = covering([[0, SLOTS - 1, "", 0]], claims);
+  return withClaims(unowned, claims.filter(([, , owner]) => owner !== ""));
 }
 
 /**
@@ -35,8 +42,9 @@ export function laterClaims(
   onlyOwner?: ShardId,
 ): SlotRun[] {
   const later: SlotRun[] = [];
+  runs = covering(runs, claims);
   for (const [first, last, owner, epoch] of claims) {
-    for (let at = runIndexOf(runs, first); at < runs.length && runs[at][0] <= last; at++) {
+    for (let at = rangeIndexOf(runs, first); at < runs.length && runs[at][0] <= last; at++) {
       const [from, to, holder, knownEpoch] = runs[at];
       if (knownEpoch >= epoch || (onlyOwner !== undefined && holder !== onlyOwner)) continue;
       later.push([Math.max(first, from), Math.min(last, to), owner, epoch]);
@@ -77,14 +85,11 @@ export function reassign(
   // Skip one epoch, because a lost shard may have released slots with the next one.
   const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
   const liveSlots = live.flatMap(({ self }) => slotsOf(knownToLive, self));
-  const unassignedMask = slotMask(liveSlots).map((bit) => 1 - bit);
+  let unassigned = difference([[0, known.at(-1)![1]]], liveSlots);
   const claims: SlotRun[] = [];
   const assign = (slots: readonly SlotRange[], owner: ShardId) => {
-    const mask = slotMask(slots).map((bit, slot) => bit & unassignedMask[slot]);
-    for (const [first, last] of rangesOf(mask)) {
-      claims.push([first, last, owner, epoch]);
-      unassignedMask.fill(0, first, last + 1);
-    }
+    for (const range of intersection(slots, unassigned)) claims.push([...range, owner, epoch]);
+    unassigned = difference(unassigned, slots);
   };
   // A move whose live target has all keys is completed, unless the source's copy has them too.
   const arrived = live.flatMap(({ self, hidden }) => hidden.map((each) => ({ ...each, self })))
@@ -92,18 +97,18 @@ export function reassign(
       phase === "complete" && successors.some(({ lost }) => lost === source)
     );
   for (const { self, source, slots } of arrived.sort((a, b) => b.attempt - a.attempt)) {
-    if (hasAll(unassignedMask, slots) && !hasAll(slotMask(slotsOf(heldByCopies, source)), slots)) {
+    if (hasAll(unassigned, slots) && !hasAll(slotsOf(heldByCopies, source), slots)) {
       assign(slots, self);
     }
   }
   for (const { id, lost } of successors) assign(slotsOf(heldByCopies, lost), id);
   // No state has the keys of the rest. They go to their last owner's successor, or else the first.
-  const emptied = rangesOf(unassignedMask);
+  const emptied = unassigned;
   for (const { id, lost } of successors) assign(slotsOf(known, lost), id);
   assign(emptied, successors[0].id);
   return { claims, emptied };
 }
 
-function hasAll(mask: Uint8Array, slots: readonly SlotRange[]): boolean {
-  return slots.every(([first, last]) => !mask.subarray(first, last + 1).includes(0));
+function hasAll(ranges: readonly SlotRange[], slots: readonly SlotRange[]): boolean {
+  return difference(slots, ranges).length === 0;
 }

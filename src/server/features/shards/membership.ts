@@ -14,8 +14,8 @@ import { inheritedDefaults, sharedDefinitions } from "./definitions.ts";
 import type { ReportExchange } from "./exchange.ts";
 import type { ShardOptions } from "./options.ts";
 import { isForked } from "./problems.ts";
-import type { ShardReport } from "./report.ts";
-import { SHARDS_MAX } from "./roster_steps.ts";
+import { knowsPlacement, type ShardReport } from "./report.ts";
+import { SHARDS_MAX } from "../../../constants.ts";
 import { differingNames } from "./settings.ts";
 import { fromJson, SHARD_NAME, step } from "./shard_command.ts";
 
@@ -84,7 +84,11 @@ export class ShardMembership {
   }
 
   /** Asks an empty cluster to join as a shard, before the roster is updated. */
-  async invite({ id, digests }: ShardReport, address: string, roster: Roster): Promise<Reply> {
+  async invite(report: ShardReport, address: string, roster: Roster): Promise<Reply> {
+    const { id, digests } = report;
+    if (roster.placement !== undefined && !knowsPlacement(report)) {
+      return err("Cannot add the shard. It has not finished its upgrade to this release");
+    }
     const inherited = {
       ...this.#exchange.rosterCopy(),
       ...sharedDefinitions(this.#options, digests),
@@ -157,18 +161,21 @@ export class ShardMembership {
 
   /** Copies this shard's roster, users, functions and settings to all shards that answer. */
   async sync(): Promise<Reply> {
-    const { calls, ops } = this.#options;
-    if (!ops.shards.isSharded) return OK;
+    if (!this.#options.ops.shards.isSharded) return OK;
     const refusal = await this.#refreshRoster();
     if (refusal === DETACHED || refusal === REMOVED) return refusal;
     const others = this.#state.roster.shards.filter(({ id }) => id !== this.#state.self);
-    const errors = await Promise.all(others.map(async ({ id }) => {
-      const reply = errorOf(await calls.call(id, step("adopt", this.#exchange.rosterCopy()))) ??
-        await calls.call(id, ["report"]);
-      return errorOf(reply) ?? this.#syncShard(fromJson(reply));
-    }));
+    const errors = await Promise.all(others.map(({ id }) => this.syncTo(id)));
     const error = errors.find((each) => each !== undefined);
     return error === undefined ? OK : unknownOutcome(`Not all shards were changed: ${error.text}`);
+  }
+
+  /** As `sync`, for one shard. */
+  async syncTo(id: ShardId): Promise<ErrorReply | undefined> {
+    const { calls } = this.#options;
+    const reply = errorOf(await calls.call(id, step("adopt", this.#exchange.rosterCopy()))) ??
+      await calls.call(id, ["report"]);
+    return errorOf(reply) ?? this.#syncShard(fromJson(reply));
   }
 
   async #syncShard(other: ShardReport): Promise<ErrorReply | undefined> {

@@ -1,9 +1,11 @@
+import { DEFAULT_TENANT } from "../../../storage/databases.ts";
 import { type Bytes, utf8Decode } from "../../../base/bytes.ts";
 import { sleep } from "../../../base/clock.ts";
-import { countSlots, hasSlot, keySlot } from "../../../base/slots.ts";
+import type { MessageCursor } from "../../../base/log_place.ts";
+import { countSlots, hasSlot } from "../../../base/slots.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
 import { TimeShift } from "../../../storage/keys/time_shift.ts";
-import type { Move } from "../../../storage/metadata/shard_state.ts";
+import type { Move, ShardId } from "../../../storage/metadata/shard_state.ts";
 import type { AppliedState } from "../../../storage/redis_operations.ts";
 import { isTransient } from "./calls.ts";
 import type { ShardOptions } from "./options.ts";
@@ -11,6 +13,7 @@ import type { RosterCopy } from "./roster_steps.ts";
 import { fromJson, step } from "./shard_command.ts";
 import { SlotCopy } from "./slot_copy.ts";
 import { ATTEMPT_ENDED, CHANGED_SINCE, openAttempts } from "./source_steps.ts";
+import type { SubscriberHandover } from "./subscriber_handover.ts";
 import { STILL_PURGING, TARGET_FLUSHED } from "./target_steps.ts";
 
 const ATTEMPTS_MAX = 10;
@@ -42,6 +45,9 @@ export interface MoveSource {
   rosterCopy(): RosterCopy;
   /** Why another shard may own the slots by now; undefined if that is ruled out. */
   whyUnsure(): string | undefined;
+  /** Gives another shard the users and settings of this one. */
+  syncTo(id: ShardId): Promise<ErrorReply | undefined>;
+  readonly subscribers: SubscriberHandover;
 }
 
 /**
@@ -81,6 +87,7 @@ export class MoveAttempt {
       while (!copy.isDrained && copy.catchUpChunks < CATCH_UP_CHUNKS_MAX) {
         await this.#sendChunk(copy);
       }
+      await this.#sendUsers();
       await this.#handOver(copy);
       logger.info("slots released", { name, target, slots: countSlots(slots) });
     } catch (error) {
@@ -136,19 +143,38 @@ export class MoveAttempt {
     }
   }
 
+  /** The clients of a whole default tenant have changed users and settings only at its home. */
+  async #sendUsers(): Promise<void> {
+    const { shards } = this.#options.ops;
+    const { target, slots } = this.move;
+    if (shards.isSpread(DEFAULT_TENANT) || !shards.hasSlotsAmong(DEFAULT_TENANT, slots)) return;
+    const error = await this.#source.syncTo(target);
+    if (error !== undefined) throw new AttemptFailed(error.text);
+  }
+
   async #handOver(copy: SlotCopy): Promise<void> {
     const { attempt } = this.move;
     await this.#runOnSource(step("pause", attempt));
     this.#pausedUntilMs = this.#options.clock.monotonicMs() + PAUSE_MS_MAX;
+    const cursor = await this.#prepareSubscribers();
     for (;;) {
       await this.#awaitDeliveries();
       const chunkIndex = this.#options.ops.applied.index;
       await this.#sendChunk(copy);
       if (!copy.isDrained) continue;
-      const release = step("release", { attempt, readAt: chunkIndex, counts: copy.counts });
+      const release = step("release", { attempt, readAt: chunkIndex, counts: copy.counts, cursor });
       const reply = await this.#runOnSource(release);
       if (reply !== CHANGED_SINCE) return;
     }
+  }
+
+  /** Returns the cursor from which the moving tenants' subscribers continue, if there are any. */
+  async #prepareSubscribers(): Promise<MessageCursor | undefined> {
+    const { subscribers } = this.#source;
+    const call = subscribers.callFor(this.move.slots);
+    if (call === undefined) return undefined;
+    const [json] = await Promise.all([this.#runOnTarget(() => call), subscribers.awaitPause()]);
+    return fromJson(json);
   }
 
   /**
@@ -156,10 +182,12 @@ export class MoveAttempt {
    * takes too long, it drops the nodes that hold them, once, so that the elements are put back.
    */
   async #awaitDeliveries(): Promise<void> {
-    const { clock, group: { held, waiterDrops } } = this.#options;
+    const { clock, ops: { shards }, group: { held, waiterDrops } } = this.#options;
     let untilMs = clock.monotonicMs() + DELIVERY_MS_MAX;
     for (;; await sleep(clock, DELIVERY_CHECK_MS)) {
-      const holds = held.where((hold) => hasSlot(this.move.slots, keySlot(hold.putBackArgv[1])));
+      const holds = held.where(({ db, putBackArgv: [, key] }) =>
+        hasSlot(this.move.slots, shards.slotOf(db, key))
+      );
       if (holds.length === 0) return;
       this.#throwIfEnded();
       if (clock.monotonicMs() < untilMs) continue;

@@ -1,7 +1,7 @@
 import { sleep } from "../../../base/clock.ts";
-import { keySlot, slotMask } from "../../../base/slots.ts";
+import { slotTest } from "../../../base/slots.ts";
 import { ErrorReply, OK } from "../../../resp/reply.ts";
-import { isInternal } from "../../../storage/databases.ts";
+import { isInternal, tenantOf } from "../../../storage/databases.ts";
 import { hasEnded, type HiddenSlots, type Move } from "../../../storage/metadata/shard_state.ts";
 import { knowsAddresses, SCAN_PAGE } from "./copy_steps.ts";
 import { MOVE_RETRY_MS, MoveAttempt, type MoveSource } from "./move_attempt.ts";
@@ -69,16 +69,20 @@ export class Mover {
 
   async #purge({ source, attempt, slots, counts, isUncounted }: HiddenSlots): Promise<void> {
     const { ops, run, clock, unwritten, leadingTerm } = this.#options;
-    const mask = slotMask(slots);
+    const isPurged = slotTest(slots);
     const databases = isUncounted
-      ? ops.databases().filter((db) => !isInternal(db))
+      ? ops.databases().filter((db) =>
+        !isInternal(db) && ops.shards.hasSlotsAmong(tenantOf(db), slots)
+      )
       : Object.keys(counts).map(Number);
     const hasMore = (db: number) => isUncounted || ops.shards.hiddenCount(db, "keys") > 0;
     for (const db of databases) {
       for (let before = Infinity; before !== 0 && hasMore(db);) {
         if (leadingTerm() === 0) return;
         const { next, found } = ops.raw.page(db, { ...SCAN_PAGE, before });
-        const keys = found.map(({ key }) => key).filter((key) => mask[keySlot(key)] === 1);
+        const keys = found.map(({ key }) => key).filter((key) =>
+          isPurged(ops.shards.slotOf(db, key))
+        );
         if (keys.length > 0 && await run(step("purge", { source, attempt, db }, keys)) !== OK) {
           return;
         }

@@ -1,8 +1,8 @@
 // The health problems between shards, as pure functions.
-import { countSlots, formatRanges, type SlotRange, SLOTS } from "../../../base/slots.ts";
+import { countSlots, difference, formatRanges, type SlotRange } from "../../../base/slots.ts";
 import type { Problem } from "../../../commands/server/cluster_view.ts";
-import { shortShardId } from "../../../commands/shards_view.ts";
 import { STATE_VERSION_PREVIOUS } from "../../../state_versions.ts";
+import { hashSlotsIn, shortShardId, slotsOfBlock } from "../../../base/placement.ts";
 import { type ShardId, type ShardState, slotsOf } from "../../../storage/metadata/shard_state.ts";
 import type { ShardReport } from "./report.ts";
 import { differingNames } from "./settings.ts";
@@ -99,9 +99,9 @@ function backupsDiffer(a: ComparedReport, b: ComparedReport): Problem[] {
   }];
 }
 
-/** Checks that each slot has exactly one owner. Gaps count only if all shards have answered. */
-export function ownershipProblems(holders: readonly SlotHolder[], isComplete: boolean): Problem[] {
-  const gaps = isComplete ? unownedSlots(holders) : [];
+/** Checks that each slot has exactly one owner. Without `all`, some shards have not answered. */
+export function ownershipProblems(holders: readonly SlotHolder[], all?: SlotRange): Problem[] {
+  const gaps = all === undefined ? [] : unownedSlots(holders, all);
   const problems = [...contestedSlots(holders)].map(([pair, slots]): Problem => ({
     code: "slots_contested",
     severity: "critical",
@@ -145,23 +145,21 @@ function contestedSlots(holders: readonly SlotHolder[]): Map<string, SlotRange[]
   return contested;
 }
 
-export function unownedSlots(holders: readonly SlotHolder[]): SlotRange[] {
-  const ranges = holders.flatMap(({ slots, released = [] }) => [...slots, ...released]);
-  const gaps: SlotRange[] = [];
-  let next = 0;
-  for (const [first, last] of ranges.sort(([a], [b]) => a - b)) {
-    if (first > next) gaps.push([next, first - 1]);
-    next = Math.max(next, last + 1);
-  }
-  if (next < SLOTS) gaps.push([next, SLOTS - 1]);
-  return gaps;
+export function unownedSlots(holders: readonly SlotHolder[], all: SlotRange): SlotRange[] {
+  return difference([all], holders.flatMap(({ slots, released = [] }) => [...slots, ...released]));
 }
 
-export function shardDown({ runs, nodes }: ShardState, id: ShardId): Problem {
-  const count = countSlots(slotsOf(runs, id));
+/** `tenants`: the names of the whole tenants that live on the shard. */
+export function shardDown(
+  { runs, nodes }: ShardState,
+  id: ShardId,
+  tenants: readonly string[] = [],
+): Problem {
+  const slots = slotsOf(runs, id);
+  const count = countSlots(hashSlotsIn(slots, 0));
   const members = nodes[id]?.members;
   const foreign = members?.find(({ isForeign }) => isForeign);
-  const ifLost = count === 0
+  const ifLost = slots.length === 0
     ? `run balsa shard remove ${shortShardId(id)}`
     : `${replacementRemedy(id)}. Without a backup, leave DIR empty`;
   const startRemedy = members?.length === 0
@@ -170,10 +168,22 @@ export function shardDown({ runs, nodes }: ShardState, id: ShardId): Problem {
   return {
     code: "shard_down",
     severity: "critical",
-    message: `shard ${shortShardId(id)} with ${count} slots has no reachable leader` +
+    message: `shard ${shortShardId(id)} with ${count} slots` +
+      (tenants.length > 0 ? ` and ${tenantsText(tenants)}` : "") + " has no reachable leader" +
       (foreign ? `, and another cluster listens at ${foreign.address}` : ""),
     remedy: `${startRemedy}. If it is lost for good, ${ifLost}`,
   };
+}
+
+/** `tenants`: the names of the spread tenants whose clients have recently got such errors. */
+export function proxyClientsUnserved(tenants: readonly string[]): Problem[] {
+  if (tenants.length === 0) return [];
+  return [{
+    code: "proxy_clients_unserved",
+    severity: "critical",
+    message: `clients of ${tenantsText(tenants.toSorted())} get MOVED or CROSSSLOT through a proxy`,
+    remedy: "use Cluster mode in the clients of spread tenants, and upgrade any proxy of 0.9.0",
+  }];
 }
 
 export function shardUnchecked(id: ShardId): Problem {
@@ -226,12 +236,21 @@ export function writesDiscarded({ self, lostWrites }: ShardState): Problem[] {
   }];
 }
 
-/** `100 slots (0-99)`. */
+/** `100 slots (0-99)`. The slots of other tenants than the default one are not listed. */
 export function slotsText(slots: readonly SlotRange[]): string {
-  const count = countSlots(slots);
-  return count === 0
-    ? "no slots"
-    : `${count} ${count === 1 ? "slot" : "slots"} (${rangesText(slots)})`;
+  const own = hashSlotsIn(slots, 0);
+  const count = countSlots(own);
+  const parts = [
+    ...count === 0 ? [] : [`${count} ${count === 1 ? "slot" : "slots"} (${rangesText(own)})`],
+    ...difference(slots, [slotsOfBlock(0)]).length === 0 ? [] : ["slots of tenants"],
+  ];
+  return parts.join(" and ") || "no slots";
+}
+
+/** `tenant shop`, or `tenants a, b and 3 more`. */
+export function tenantsText(names: readonly string[]): string {
+  const more = names.length > RANGES_SHOWN ? ` and ${names.length - RANGES_SHOWN} more` : "";
+  return `tenant${names.length === 1 ? "" : "s"} ${names.slice(0, RANGES_SHOWN).join(", ")}${more}`;
 }
 
 export function rangesText(slots: readonly SlotRange[]): string {

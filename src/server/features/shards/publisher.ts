@@ -2,7 +2,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { sleep, within } from "../../../base/clock.ts";
 import { PUBLISH_BYTES_MAX } from "../../../constants.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
-import type { TenantId } from "../../../storage/databases.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
 import { isInRoster, type ShardId } from "../../../storage/metadata/shard_state.ts";
 import { MissedMessages } from "../pubsub/missed_messages.ts";
 import { MESSAGE_BYTES } from "../pubsub/publish_flow.ts";
@@ -48,7 +48,10 @@ export class ShardPublisher {
   }
 
   publish(tenant: TenantId, channel: Bytes, payload: Bytes): void {
-    const { ops: { shards: { state } }, connections: { channels }, clock, fatal } = this.#options;
+    const { ops: { shards }, connections: { channels }, clock, fatal } = this.#options;
+    // The subscribers of any other whole tenant are all at its home.
+    if (!shards.isSpread(tenant) && tenant !== DEFAULT_TENANT) return;
+    const { state } = shards;
     for (const { id } of state.roster.shards) {
       if (id === state.self) continue;
       const existingOutbox = this.#outboxes.get(id);
@@ -99,12 +102,18 @@ export class ShardPublisher {
   }
 
   #receive(args: readonly Bytes[]): Reply | Promise<Reply> {
-    const { connections: { channels }, metadata: { tenants }, clock } = this.#options;
+    const { ops: { shards }, connections: { channels }, metadata: { tenants }, clock } =
+      this.#options;
     for (let at = 1; at + 2 < args.length; at += 3) {
       const tenant = Number(args[at]);
       if (!tenants.of(tenant).exists) continue;
-      channels.forward(tenant, args[at + 1], args[at + 2]);
-      channels.deliver(tenant, "channel", args[at + 1], args[at + 2]);
+      const [channel, payload] = [args[at + 1], args[at + 2]];
+      if (shards.isSpread(tenant)) channels.of(tenant).publish("channel", channel, payload);
+      // The former home of a tenant has delivered the message to the subscribers that move here.
+      else if (!shards.isHomeOf(tenant) && !shards.isArriving(shards.baseOf(tenant))) {
+        channels.forward(tenant, channel, payload);
+        channels.deliver(tenant, "channel", channel, payload);
+      }
     }
     const drained = channels.flow.drained();
     return drained === undefined ? 0 : within(clock, RELAY_MS_MAX, drained, () => {}).then(() => 0);

@@ -1,6 +1,6 @@
 import { maxOf } from "../../../base/arrays.ts";
-import { countSlots, rangesOf, slotMask } from "../../../base/slots.ts";
-import { shortShardId } from "../../../commands/shards_view.ts";
+import { countSlots, difference, intersection } from "../../../base/slots.ts";
+import { allSlots, shortShardId } from "../../../base/placement.ts";
 import { err, ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
 import {
   hasEnded,
@@ -92,15 +92,10 @@ export class ShardRepairs {
     const holders = states.map(({ self, runs }) => ({ id: self, slots: slotsOf(runs, self) }));
     const own = states.find(({ self }) => self === shards.state.self)!;
     const slotsOfOthers = holders.filter(({ id }) => id !== own.self).flatMap(({ slots }) => slots);
-    const outrankedMask = slotMask(rangesOfRuns(laterClaims(own.runs, known)));
-    const othersMask = slotMask(slotsOfOthers);
+    const outranked = rangesOfRuns(laterClaims(own.runs, known));
     // `kept`: own slots that another shard owns too, but at no higher epoch. `emptied`: no owner.
-    const kept = rangesOf(
-      slotMask(slotsOf(own.runs, own.self)).map((bit, slot) =>
-        bit & othersMask[slot] & ~outrankedMask[slot]
-      ),
-    );
-    const emptied = unownedSlots(holders);
+    const kept = difference(intersection(slotsOf(own.runs, own.self), slotsOfOthers), outranked);
+    const emptied = unownedSlots(holders, allSlots(own.roster.placement));
     // Skip one epoch, as `reassign` does.
     const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
     if (emptied.length + kept.length > 0) {

@@ -1,7 +1,8 @@
 import { sleep } from "../../../base/clock.ts";
 import { formatRanges } from "../../../base/slots.ts";
 import { errQuoting, quotedStart } from "../../../commands/help.ts";
-import { type Replacement, shortShardId } from "../../../commands/shards_view.ts";
+import type { Replacement } from "../../../commands/shards_view.ts";
+import { shortShardId } from "../../../base/placement.ts";
 import { err, ErrorReply, type Reply, unknownOutcome } from "../../../resp/reply.ts";
 import {
   isInRoster,
@@ -135,8 +136,10 @@ export class ShardReplacement {
       if (copy === undefined) throwIfError(await this.#membership.invite(report, address, base));
     }
     const { claims, emptied } = reassign(states, candidates);
+    const newest = calls.isDetached ? await this.#newestRoster(candidates) : before;
     const roster = {
       id: base.id,
+      placement: newest.roster.placement,
       version: base.version + VERSION_GAP,
       shards: base.shards.map((shard) => {
         const successor = candidates.find(({ lost }) => lost === shard.id);
@@ -144,7 +147,6 @@ export class ShardReplacement {
       }),
       reassigned: highestClaims([...base.reassigned ?? [], ...claims]),
     };
-    const newest = calls.isDetached ? await this.#newestRoster(candidates) : before;
     const addedNodes = Object.fromEntries(candidates.map(({ id, report }) => [id, report.nodes]));
     const next = { ...newest, roster, nodes: { ...before.nodes, ...addedNodes } };
     if (live.length > 0) {

@@ -2,6 +2,9 @@ import type { Bytes } from "../../../base/bytes.ts";
 import type { StoredReply } from "../../../storage/metadata/idempotency.ts";
 import type { IdempotencyTable } from "../../../storage/metadata/legacy.ts";
 import type { TenantId } from "../../../storage/databases.ts";
+import { type SlotRange, slotTest } from "../../../base/slots.ts";
+import type { ShardTable } from "../../../storage/metadata/shards.ts";
+import type { RedisOperations } from "../../../storage/redis_operations.ts";
 import type { ChunkWriter } from "./chunks.ts";
 import type { StoredReplies } from "../../../storage/keys/stored_replies.ts";
 
@@ -10,7 +13,7 @@ const STEP_KEYS = 1024;
 
 /**
  * During a slot move, copies the stored replies of idempotent requests: those of the moving slots,
- * and those without a slot.
+ * and those of the same tenants without a slot.
  */
 export class ReplyCopy {
   /** Whether the backlog has been empty at least once. */
@@ -18,17 +21,24 @@ export class ReplyCopy {
   readonly #replies: StoredReplies;
   /** Replies that an earlier release stored, and that are not yet in `#replies`. */
   readonly #legacyTable: IdempotencyTable;
-  /** 1 for each slot that is moving. */
-  readonly #mask: Uint8Array;
+  readonly #shards: ShardTable;
+  readonly #slots: readonly SlotRange[];
+  readonly #isMoving: (slot: number) => boolean;
   readonly #sentRows = new WeakSet<StoredReply>();
   /** For each tenant, the scan cursor. Keys up to it are sent, or queued in `#queuedKeys`. */
   readonly #cursors = new Map<TenantId, number>();
   readonly #queuedKeys: { readonly tenant: TenantId; readonly key: Bytes }[] = [];
 
-  constructor(replies: StoredReplies, table: IdempotencyTable, mask: Uint8Array) {
+  constructor(
+    { replies, shards }: Pick<RedisOperations, "replies" | "shards">,
+    table: IdempotencyTable,
+    slots: readonly SlotRange[],
+  ) {
     this.#replies = replies;
+    this.#shards = shards;
+    this.#slots = slots;
     this.#legacyTable = table;
-    this.#mask = mask;
+    this.#isMoving = slotTest(slots);
   }
 
   /** The number of keys that wait to be sent. */
@@ -64,6 +74,7 @@ export class ReplyCopy {
   #scan(): boolean {
     let keysLeft = STEP_KEYS;
     for (const tenant of this.#replies.tenants) {
+      if (!this.#shards.hasSlotsAmong(tenant, this.#slots)) continue;
       for (;;) {
         const page = this.#replies.keysAfter(tenant, this.#cursors.get(tenant) ?? 0, STEP_KEYS);
         if (page === undefined) break;
@@ -79,6 +90,9 @@ export class ReplyCopy {
 
   #add(chunk: ChunkWriter, stored: StoredReply): void {
     const [, slot] = stored.fingerprint.split(" ");
-    if (slot === undefined || this.#mask[Number(slot)] === 1) chunk.reply(stored);
+    const isMoving = slot === undefined
+      ? this.#shards.hasSlotsAmong(stored.tenant, this.#slots)
+      : this.#isMoving(this.#shards.baseOf(stored.tenant) + Number(slot));
+    if (isMoving) chunk.reply(stored);
   }
 }

@@ -1,5 +1,6 @@
 import { crc32 } from "node:zlib";
 import { overlap, type SlotRange } from "../../../base/slots.ts";
+import { SINCE } from "../../../state_versions.ts";
 import {
   type Roster,
   type ShardState,
@@ -77,6 +78,11 @@ export function ownReport(options: ShardOptions): ShardReport {
   };
 }
 
+/** Whether a shard's state machine has whole tenants. */
+export function knowsPlacement({ settings }: ShardReport): boolean {
+  return (settings.stateVersion ?? 0) >= SINCE.wholeTenants;
+}
+
 /** Leaves out what does not concern the receiver, so that reports do not grow with the cluster. */
 export function reportFor(own: ShardReport, receiver: ShardReport | undefined): ShardReport {
   if (receiver === undefined) return own;
@@ -96,6 +102,7 @@ function rosterDigest({ ops: { shards }, metadata: { tenants } }: ShardOptions):
   const { roster } = shards.state;
   return rosterDigests.getOrInsertComputed(roster, () => {
     const names = [...tenants.all].map(({ id, name }) => `${id} ${name}`).sort();
-    return crc32(`${roster.shards.map(({ id }) => id)} ${names}`);
+    const spread = roster.placement === undefined ? "" : ` ${roster.placement.spread}`;
+    return crc32(`${roster.shards.map(({ id }) => id)} ${names}${spread}`);
   });
 }

@@ -1,3 +1,4 @@
+import { maxOf } from "../../../base/arrays.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import { overlap } from "../../../base/slots.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../../commands/config/change.ts";
@@ -8,6 +9,9 @@ import {
   deleteData,
   LAST_TENANT_ID_SETTING,
 } from "../../../commands/tenant_admin/change.ts";
+import { NO_SEARCH_DEFINITIONS } from "../../../commands/search/index/catalog.ts";
+import { SINCE } from "../../../state_versions.ts";
+import { ALL_WHOLE, blockOf, isSpreadBlock, type Placement } from "../../../base/placement.ts";
 import { err, ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
 import {
@@ -24,14 +28,14 @@ import {
   withClaims,
   withoutOwner,
 } from "../../../storage/metadata/shard_state.ts";
+import { restartPositions } from "../../../storage/metadata/stays.ts";
 import type { TenantDefinition } from "../../../storage/metadata/tenants.ts";
 import type { User } from "../../../storage/metadata/users.ts";
 import type { Metadata } from "../../metadata.ts";
 import { Aborted } from "../../writes/undo.ts";
 import { changeMove, type OpenAttempts } from "./source_steps.ts";
 import { discardAbandoned, TARGET_STEPS } from "./target_steps.ts";
-
-export const SHARDS_MAX = 256;
+import { tenantIds } from "./tenant_definitions.ts";
 
 export const ROSTER_CHANGED: ErrorReply = new ErrorReply(
   "TRYAGAIN A shard or tenant has just changed: the command was not carried out",
@@ -110,9 +114,13 @@ export function isOlderThan(nodes: ShardNodes, known: ShardNodes): boolean {
   return nodes.term === known.term ? nodes.applied < known.applied : nodes.term < known.term;
 }
 
-/** Why a cluster cannot be one of several shards. */
-function shardingRefusal({ search, isReplica }: DataContext): ErrorReply | undefined {
-  if (isReplica) {
+/** Why a cluster cannot be one of several shards, if that would spread all its tenants. */
+function shardingRefusal(
+  { search, sources }: DataContext,
+  placement: Placement | undefined,
+): ErrorReply | undefined {
+  if (placement !== undefined) return undefined;
+  if (sources!.active.size > 0) {
     return err(
       "A cluster that follows another server cannot be sharded: run REPLICAOF NO ONE first",
     );
@@ -124,12 +132,14 @@ function shardingRefusal({ search, isReplica }: DataContext): ErrorReply | undef
 }
 
 function setRoster(context: DataContext, roster: Roster, addedNodes: ShardState["nodes"]): void {
-  const { ops: { shards }, stream } = context;
+  const { shards } = context.ops;
   const { self, nodes: known, roster: formerRoster } = shards.state;
   const nodes = Object.entries({ ...addedNodes, ...known })
     .filter(([id]) => id !== self && isInRoster({ roster }, id));
   shards.update({ roster, nodes: Object.fromEntries(nodes) });
-  if (!shards.isSharded) shards.update({ aloneSince: context.ops.applied.index + 1 });
+  if (!shards.isSharded && roster.placement === undefined) {
+    shards.update({ aloneSince: context.ops.applied.index + 1 });
+  }
   applyReassigned(context, roster.reassigned ?? []);
   for (const { id } of formerRoster.shards) {
     if (id !== self && !isInRoster({ roster }, id)) {
@@ -137,8 +147,17 @@ function setRoster(context: DataContext, roster: Roster, addedNodes: ShardState[
       discardAbandoned(context, id, { last: Infinity, open: [] });
     }
   }
-  // End the replication stream, because a Redis replica would miss the other shards' keys.
-  if (shards.isSharded && stream!.state.isOn) stream!.update({ isOn: false });
+  for (const id of tenantIds(context.tenants)) {
+    if (shards.isSpread(id)) endWholeFeatures(context, id);
+  }
+}
+
+/** Ends what would cover only one shard's part of a spread tenant. */
+function endWholeFeatures({ streams, search, sources, version }: DataContext, id: TenantId): void {
+  if (streams!.active.has(id)) streams!.of(id).end();
+  if (version < SINCE.wholeTenants) return;
+  if (sources!.isFollowing(id)) sources!.of(id).stopFollowing();
+  search!.define(id, NO_SEARCH_DEFINITIONS);
 }
 
 /** Gives replaced shards' slots to their new owners, and ends the moves of removed shards. */
@@ -182,6 +201,7 @@ function setTenants(context: DataContext, { tenants, lastTenant }: RosterCopy): 
   for (const tenant of tenants) {
     const known = formerByName.get(tenant.name);
     const isReplaced = known !== undefined && known.id !== tenant.id;
+    if (isReplaced) restartPositions(context, tenant.id);
     const definition = {
       ...tenant,
       replacedAt: isReplaced ? context.ops.applied.index + 1 : known?.replacedAt,
@@ -197,13 +217,26 @@ function setDefinitions(context: DataContext, { users, libraries }: SharedDefini
     if (!wanted.has(name) && name !== "default") context.users!.delete(name);
   }
   for (const [name, user] of users) context.users!.set(name, user);
-  const tenants = [...context.tenants.all].map(({ id }) => id).sort((a, b) => a - b);
-  for (const tenant of [DEFAULT_TENANT, ...tenants]) {
+  const { placement } = context.ops.shards.state.roster;
+  for (
+    const tenant of tenantIds(context.tenants).filter((id) => sharesDefinitions(placement, id))
+  ) {
     const codes = libraries.flatMap(([owner, code]) => owner === tenant ? [code] : []);
     const refusal = context.scripting!.librariesOf(tenant).restore(codes, "flush", context.version);
     if (refusal !== undefined) throw new Aborted(refusal);
   }
   return OK;
+}
+
+/** Whether all shards have a tenant's functions. Those of a whole tenant are only at its home. */
+export function sharesDefinitions(placement: Placement | undefined, tenant: TenantId): boolean {
+  return isSpreadBlock(placement, blockOf(placement, tenant));
+}
+
+export function addScripts({ scripting }: DataContext, scripts: readonly Script[]): void {
+  for (const [tenant, sha1, text] of scripts) {
+    if (scripting!.table.find(tenant, sha1) === undefined) scripting!.table.add(tenant, sha1, text);
+  }
 }
 
 function isFirstShard({ self, roster }: ShardState): boolean {
@@ -212,14 +245,26 @@ function isFirstShard({ self, roster }: ShardState): boolean {
 
 /** The steps that change the set of shards, and a shard's hints about the others. */
 export const ROSTER_STEPS = {
-  /** Prepares a cluster for its second shard. The cluster's behaviour does not change yet. */
+  /**
+   * Prepares a cluster for its second shard, with all tenants whole. The cluster's behaviour does
+   * not change yet.
+   */
   found(context: DataContext, shard: Roster["shards"][number]): Reply {
     const { shards } = context.ops;
     const { id } = shard;
-    const refusal = shardingRefusal(context);
-    if (refusal !== undefined || shards.isSharded || shards.state.self === id) return refusal ?? OK;
-    const roster = { id, version: 1, shards: [shard] };
-    shards.update({ ...NO_SHARDS, self: id, roster, runs: firstRuns(id) });
+    const placement = context.version >= SINCE.wholeTenants ? ALL_WHOLE : undefined;
+    const refusal = shardingRefusal(context, placement);
+    if (refusal !== undefined || shards.isSharded) return refusal ?? OK;
+    const { self, roster, runs } = shards.state;
+    if (self !== id) {
+      const first = { id, version: 1, shards: [shard], placement };
+      shards.update({ ...NO_SHARDS, self: id, roster: first, runs: firstRuns(id, placement) });
+    } else if (placement !== undefined && roster.placement?.spread.length !== 0) {
+      // The cluster had other shards before. Their hints must not outrank its slots.
+      const epoch = maxOf(runs.map(([, , , each]) => each)) + 1;
+      const next = { ...roster, version: roster.version + 1, placement };
+      shards.update({ roster: next, runs: firstRuns(id, placement, epoch) });
+    }
     return OK;
   },
 
@@ -240,7 +285,8 @@ export const ROSTER_STEPS = {
     if (hasOwnDefinitions || ops.usage.totalKeys > 0) {
       return err("It is not empty: a new shard must have no keys, tenants or functions");
     }
-    const refusal = shardingRefusal(context);
+    // A cluster that joins must have no indexes, and follow no server, whatever the placement.
+    const refusal = shardingRefusal(context, /* placement */ undefined);
     if (refusal !== undefined) return refusal;
     // An outdated hint must not give slots back to a shard that was removed.
     ops.shards.update({ self, runs: withoutOwner(runs, self), leavingAt: 0, nodes: {} });
@@ -248,11 +294,7 @@ export const ROSTER_STEPS = {
     setRoster(context, roster, nodes);
     setTenants(context, inherited);
     CHANGE_SETTINGS.run(context, [SETTINGS_NAME, ...inherited.settings.flat()]);
-    for (const [tenant, sha1, text] of inherited.scripts) {
-      if (scripting!.table.find(tenant, sha1) === undefined) {
-        scripting!.table.add(tenant, sha1, text);
-      }
-    }
+    addScripts(context, inherited.scripts);
     return setDefinitions(context, inherited);
   },
 
@@ -277,7 +319,7 @@ export const ROSTER_STEPS = {
     const { state } = context.ops.shards;
     if (!isFirstShard(state) || roster.id !== state.roster.id) return ROSTER_CHANGED;
     if (roster.version !== state.roster.version + 1) return ROSTER_CHANGED;
-    const refusal = shardingRefusal(context);
+    const refusal = shardingRefusal(context, roster.placement);
     if (refusal === undefined) setRoster(context, roster, nodes);
     return refusal ?? OK;
   },

@@ -3,8 +3,10 @@ import type { DataCommand } from "../../../commands/command.ts";
 import { since } from "../../../commands/since.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { SINCE } from "../../../state_versions.ts";
+import { reviewStays } from "../../../storage/metadata/stays.ts";
 import { CLAIM_STEPS } from "./claim_steps.ts";
 import { COPY_STEPS } from "./copy_steps.ts";
+import { PLACEMENT_STEPS } from "./placement_steps.ts";
 import { ROSTER_STEPS } from "./roster_steps.ts";
 import { SOURCE_STEPS } from "./source_steps.ts";
 import { TARGET_STEPS } from "./target_steps.ts";
@@ -12,7 +14,14 @@ import { TARGET_STEPS } from "./target_steps.ts";
 /** `SHARD_NAME, step, argument as JSON, further argument …`. No client can send it. */
 export const SHARD_NAME = "\0shard";
 
-const STEPS = { ...ROSTER_STEPS, ...SOURCE_STEPS, ...TARGET_STEPS, ...COPY_STEPS, ...CLAIM_STEPS };
+const STEPS = {
+  ...ROSTER_STEPS,
+  ...SOURCE_STEPS,
+  ...TARGET_STEPS,
+  ...COPY_STEPS,
+  ...CLAIM_STEPS,
+  ...PLACEMENT_STEPS,
+};
 
 export type StepName = keyof typeof STEPS;
 
@@ -25,8 +34,11 @@ export const SHARD_STEP: DataCommand = since(SINCE.shards, {
   isStep: true,
   run(context, [, name, json, ...args]) {
     const run = () => STEPS[name as StepName](context, fromJson<never>(json), args);
+    const { state, isSharded } = context.ops.shards;
     // Skip the memory limit, because another shard has accepted this data under its own limit.
-    return context.ops.work.memory.withoutLimit(run);
+    const reply = context.ops.work.memory.withoutLimit(run);
+    if (isSharded) reviewStays(context, state);
+    return reply;
   },
 });
 

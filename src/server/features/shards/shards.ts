@@ -3,6 +3,7 @@ import { type Bytes, utf8Decode } from "../../../base/bytes.ts";
 import { sleep } from "../../../base/clock.ts";
 import type { Task } from "../../../base/deadlines.ts";
 import { SLOTS } from "../../../base/slots.ts";
+import { allSlots, blockOf, hashSlotsIn } from "../../../base/placement.ts";
 import type { Problem } from "../../../commands/server/cluster_view.ts";
 import type {
   MoveRequest,
@@ -35,6 +36,7 @@ import {
   NOT_ADDED,
   OLDER_THAN_SHARDS,
   ownershipProblems,
+  proxyClientsUnserved,
   shardDetached,
   shardDown,
   shardsDiffer,
@@ -47,9 +49,14 @@ import { ANSWER_TIMEOUT_MS, RETRY_MS, type ShardReport } from "./report.ts";
 import { fromJson, isStepName, SHARD_NAME, SHARD_STEP, step, toJson } from "./shard_command.ts";
 import { slotSizes } from "./slot_sizes.ts";
 import { ShardPublisher } from "./publisher.ts";
+import { Spreading } from "./spreading.ts";
+import { SubscriberHandover } from "./subscriber_handover.ts";
+import { tenantIds } from "./tenant_definitions.ts";
 
 /** How long a chunk waits for state.db before its source is asked to send it again. */
 const LOAD_WAIT_MS = 2000;
+/** For how long health reports a proxy's client that has met the rules of Redis Cluster. */
+const UNSERVED_MS = 60_000;
 const WAITS_TO_BE_ADDED = err("This cluster waits to be added: send the command to a live shard");
 
 export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm" | "isStopped">;
@@ -59,6 +66,8 @@ export class Shards implements ShardsView {
   readonly table: ShardTable;
   readonly calls: ShardCalls;
   readonly gate: ShardGate;
+  /** Called after each change of the table. */
+  readonly listeners: Set<() => void> = new Set();
   readonly #options: ShardOptions;
   readonly #exchange: ReportExchange;
   readonly #membership: ShardMembership;
@@ -66,10 +75,12 @@ export class Shards implements ShardsView {
   readonly #repairs: ShardRepairs;
   readonly #mover: Mover;
   readonly #publisher: ShardPublisher;
+  readonly #spreading: Spreading;
   readonly #task: Task;
   /** The last state that `onApplied` has processed. */
   #lastState: ShardState;
   #isStopped = false;
+  #isAddingBlocks = false;
 
   constructor(given: ShardsOptions) {
     const { group, deadlines } = given;
@@ -94,6 +105,7 @@ export class Shards implements ShardsView {
         claims.recordServedAlone();
       },
       onUnshardedPeer: (report) => this.#membership.readmit(report),
+      onAllUpgraded: () => void this.#addBlocks().catch(options.fatal),
     });
     this.#membership = new ShardMembership(options, exchange);
     this.#replacement = new ShardReplacement(options, exchange, this.#membership);
@@ -101,7 +113,10 @@ export class Shards implements ShardsView {
     this.#mover = new Mover(options, {
       rosterCopy: () => exchange.rosterCopy(),
       whyUnsure: () => claims.whyUnsure,
+      syncTo: (id) => this.#membership.syncTo(id),
+      subscribers: new SubscriberHandover(options),
     });
+    this.#spreading = new Spreading(options, this.#membership);
     this.gate = new ShardGate(options, this.#mover, claims);
     this.#task = deadlines.add((nowMs) => {
       if (!this.table.isSharded) return Infinity;
@@ -113,6 +128,7 @@ export class Shards implements ShardsView {
     });
     calls.on(SHARD_NAME, async (args) => await this.#refusal(args) ?? this.#run(args));
     calls.on("status", async () => {
+      exchange.noteCallFromRoster();
       await this.#catchUp();
       return this.#isStopped ? STOPPING : toJson([exchange.report(), this.#ownStatus()]);
     });
@@ -131,9 +147,22 @@ export class Shards implements ShardsView {
     this.#lastState = state;
     if (state.runs !== before.runs && state.self !== "") this.gate.onSlotsChanged(before);
     this.gate.resume();
-    // Wake the readers of the change feed, which must end when a shard is added.
-    if (state.roster !== before.roster) this.#options.metadata.changes.onEntry?.();
-    this.#options.deadlines.runSoon(this.#task);
+    for (const listener of this.listeners) listener();
+    // Wake the readers of the change feed, whose tenant may have been spread or moved.
+    if (state.roster !== before.roster || state.runs !== before.runs) {
+      this.#options.metadata.changes.onEntry?.();
+    }
+    // The other tasks report a new roster to the proxies.
+    if (state.roster !== before.roster || state.nodes !== before.nodes) {
+      this.#options.deadlines.runAllSoon();
+    } else this.#options.deadlines.runSoon(this.#task);
+  }
+
+  async #addBlocks(): Promise<void> {
+    if (this.#isAddingBlocks) return;
+    this.#isAddingBlocks = true;
+    await this.#membership.change(step("addBlocks", null));
+    this.#isAddingBlocks = false;
   }
 
   /** Equal on shards with the same users. */
@@ -150,7 +179,25 @@ export class Shards implements ShardsView {
     const { state, isSharded } = this.table;
     if (this.calls.isDetached) return [shardDetached(state)];
     if (this.gate.waitsToBeAdded) return [this.gate.isListed ? OLDER_THAN_SHARDS : NOT_ADDED];
-    return isSharded ? [...writesDiscarded(state), ...this.#exchange.problems()] : [];
+    if (!isSharded) return [];
+    const nowMs = this.#options.clock.monotonicMs();
+    const unserved = [...this.gate.unservedAtMs].filter(([, atMs]) => nowMs - atMs < UNSERVED_MS);
+    return [
+      ...writesDiscarded(state),
+      ...this.#exchange.problems((id) => this.#tenantsOn(id)),
+      ...proxyClientsUnserved(unserved.map(([id]) => this.#nameOf(id))),
+    ];
+  }
+
+  #nameOf(tenant: TenantId): string {
+    return this.#options.metadata.tenants.of(tenant).name || "default";
+  }
+
+  /** The names of the whole tenants that live on a shard, without the default one. */
+  #tenantsOn(shard: ShardId): string[] {
+    const { all } = this.#options.metadata.tenants;
+    return [...all].filter(({ id }) => this.table.homeOf(id) === shard).map(({ name }) => name)
+      .sort();
   }
 
   async #run(args: readonly Bytes[]): Promise<Reply> {
@@ -200,23 +247,28 @@ export class Shards implements ShardsView {
       state.roster.shards.map(async ({ id }): Promise<ShardStatus> => {
         const reply = await this.calls.call(id, ["status"]);
         if (reply instanceof ErrorReply) {
-          if (!this.calls.isDetached) problems.push(shardDown(state, id));
+          if (!this.calls.isDetached) problems.push(shardDown(state, id, this.#tenantsOn(id)));
           const members = state.nodes[id]?.members ?? [];
-          return { id, slots: slotsOf(state.runs, id), members, error: utf8Decode(reply.text) };
+          const owned = slotsOf(state.runs, id);
+          const error = utf8Decode(reply.text);
+          return { id, slots: hashSlotsIn(owned, 0), allSlots: owned, members, error };
         }
         const [report, status] = fromJson<[ShardReport, ShardStatus]>(reply);
         pushAll(problems, shardsDiffer(own, report));
         const released = status.moves?.flatMap(({ phase, slots }) =>
           phase === "released" ? slots : []
         );
-        holders.push({ id, slots: status.slots, released });
+        holders.push({ id, slots: slotsOf(report.claims, id), released });
         return status;
       }),
     );
     const isComplete = holders.length === shards.length && isInRoster(state, state.self) &&
       shards.every(({ status }) => status?.leader);
-    const slotProblems = ownershipProblems(holders, isComplete);
-    return { status: { self: state.self, shards, problems }, slotProblems };
+    const { placement } = state.roster;
+    const slotProblems = ownershipProblems(holders, isComplete ? allSlots(placement) : undefined);
+    const tenants = tenantIds(this.#options.metadata.tenants)
+      .map((id) => ({ name: this.#nameOf(id), block: blockOf(placement, id) }));
+    return { status: { self: state.self, shards, problems, placement, tenants }, slotProblems };
   }
 
   /** Catches up with the shard's log, but only briefly, because a status must not need a leader. */
@@ -236,11 +288,13 @@ export class Shards implements ShardsView {
     const status = this.#options.status();
     return {
       id: isSharded ? self : status.clusterId,
-      slots: isSharded ? slotsOf(runs, self) : [[0, SLOTS - 1]],
+      slots: isSharded ? hashSlotsIn(slotsOf(runs, self), 0) : [[0, SLOTS - 1]],
+      allSlots: isSharded ? slotsOf(runs, self) : undefined,
       members: status.members,
       status,
       keys: usage.totalKeys,
       bytes: usage.totalBytes,
+      followingTenants: Array.from(this.#options.metadata.sources.active, (id) => this.#nameOf(id)),
       isPurging: hidden.some(({ phase }) => phase === "discarded"),
       moves: moves.filter((move) => move.source === self && !hasEnded(move)).map((move) => {
         const copy = attempt?.move.name === move.name ? attempt.copy : undefined;
@@ -275,6 +329,18 @@ export class Shards implements ShardsView {
   /** Runs a step of CHANGE_TENANT for all shards. */
   changeTenant(args: readonly Bytes[]): Promise<Reply> {
     return this.#membership.change(step("changeTenant", args));
+  }
+
+  spread(tenant: TenantId, isForced: boolean): Promise<Reply> {
+    return this.#spreading.spread(tenant, isForced);
+  }
+
+  keepDefaultWhole(): Promise<Reply> {
+    return this.#spreading.keepDefaultWhole();
+  }
+
+  dependents(tenant: TenantId): Promise<Reply> {
+    return this.#spreading.dependents(tenant);
   }
 
   sizes(cursor: Bytes): Reply {

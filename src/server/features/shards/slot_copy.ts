@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { keySlot, slotMask, type SlotRange } from "../../../base/slots.ts";
+import { type SlotRange, slotTest } from "../../../base/slots.ts";
 import { commandMemoryBytes } from "../../../commands/memory_limit.ts";
 import { PIECE_BYTES } from "../../../constants.ts";
 import { holdsReplies, isInternal, tenantOf } from "../../../storage/databases.ts";
@@ -12,6 +12,7 @@ import type { Position } from "../../../storage/pages/tree.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../../storage/redis_operations.ts";
 import { ChunkWriter } from "./chunks.ts";
 import type { ShardOptions } from "./options.ts";
+import { DefinitionCopy } from "./tenant_definitions.ts";
 import { ReplyCopy } from "./reply_copy.ts";
 import { UNCOUNTED_BYTES } from "../../../storage/groups.ts";
 
@@ -80,7 +81,9 @@ export class SlotCopy implements RawObserver {
   readonly #ops: RedisOperations;
   readonly #replies: ReplyCopy;
   readonly #chunkBytes: number;
-  readonly #mask: Uint8Array;
+  readonly #definitions: DefinitionCopy;
+  readonly #slots: readonly SlotRange[];
+  readonly #isMoving: (slot: number) => boolean;
   readonly #shift: TimeShift;
   /** By database: keys with a lower id are still to be scanned. */
   readonly #cursors = new Map<number, number>();
@@ -92,6 +95,8 @@ export class SlotCopy implements RawObserver {
   /** The weight of all stale keys and their ranges. */
   #staleWeight = 0;
   #lastRangeId = 0;
+  /** Whether the definitions were completely sent once. Their changes follow after the scan. */
+  #hasSentDefinitions = false;
   /** The applied index at the last chunk. Changes before it, which an undo replays, are ignored. */
   #lastChunkIndex: number;
 
@@ -108,19 +113,29 @@ export class SlotCopy implements RawObserver {
       pieceBytes * CHUNK_SHARE,
       commandMemoryBytes(metadata.settings) * CHUNK_MEMORY_SHARE,
     );
-    this.#mask = slotMask(slots);
-    this.#replies = new ReplyCopy(ops.replies, metadata.idempotency, this.#mask);
+    this.#slots = slots;
+    this.#isMoving = slotTest(slots);
+    this.#replies = new ReplyCopy(ops, metadata.idempotency, slots);
+    this.#definitions = new DefinitionCopy(ops, metadata, slots);
     this.#shift = shift;
     this.#lastChunkIndex = ops.applied.index;
     for (const db of ops.databases()) {
-      if (!isInternal(db) && ops.size(db) > 0) this.#cursors.set(db, Infinity);
+      if (this.#mayHaveMovingKeys(db) && ops.size(db) > 0) this.#cursors.set(db, Infinity);
     }
+  }
+
+  #mayHaveMovingKeys(db: number): boolean {
+    return !isInternal(db) && this.#ops.shards.hasSlotsAmong(tenantOf(db), this.#slots);
+  }
+
+  #isKeyMoving(db: number, key: Bytes): boolean {
+    return !isInternal(db) && this.#isMoving(this.#ops.shards.slotOf(db, key));
   }
 
   /** Whether changes of this slot come faster than they are sent. */
   isBehindOn(slot: number): boolean {
     const isCatchingUp = this.catchUpChunks > 1 && !this.isDrained;
-    return this.#mask[slot] === 1 && (isCatchingUp || this.#backlog > BACKLOG_HIGH);
+    return this.#isMoving(slot) && (isCatchingUp || this.#backlog > BACKLOG_HIGH);
   }
 
   get #backlog(): number {
@@ -141,7 +156,7 @@ export class SlotCopy implements RawObserver {
     if (holdsReplies(db) && before !== undefined && this.#isObserving) {
       this.#replies.willChange(tenantOf(db), key, before.id);
     }
-    if (this.#mask[keySlot(key)] === 0 || isInternal(db) || !this.#isObserving) return;
+    if (!this.#isKeyMoving(db, key) || !this.#isObserving) return;
     let stale = this.#staleKeys.get(idOf(db, key));
     if (stale === undefined) {
       if (before !== undefined && this.#isUnscanned(db, before)) return;
@@ -164,7 +179,7 @@ export class SlotCopy implements RawObserver {
   }
 
   onDatabaseEmptied(db: number): void {
-    if (isInternal(db) || !this.#isObserving) return;
+    if (!this.#mayHaveMovingKeys(db) || !this.#isObserving) return;
     if (this.#sentDatabases.has(db)) this.failure = "a database was flushed on the source";
     // Restart the scan, because key ids start again after a flush.
     else if (this.#cursors.has(db) || this.#ops.size(db) > 0) this.#cursors.set(db, Infinity);
@@ -185,6 +200,8 @@ export class SlotCopy implements RawObserver {
     const chunk = new ChunkWriter(this.#shift, this.#chunkBytes);
     this.#lastChunkIndex = this.#ops.applied.index;
     this.#ops.readTogether(() => {
+      // Indexes go first, so that the target indexes the keys as they arrive.
+      this.#hasSentDefinitions ||= this.#definitions.write(chunk);
       if (this.#firstCopyKeys.size === 0) this.#scan();
       const isCatchingUp = this.#cursors.size + this.#firstCopyKeys.size === 0;
       const hasAllReplies = isCatchingUp && this.#replies.write(chunk);
@@ -197,7 +214,7 @@ export class SlotCopy implements RawObserver {
           this.#staleWeight -= weightOf(stale.key);
         } else this.#staleKeys.set(id, stale);
       }
-      this.isDrained = hasAllReplies && !chunk.isFull;
+      this.isDrained = hasAllReplies && !chunk.isFull && this.#definitions.write(chunk);
     });
     this.sentBytes += chunk.bytes;
     return chunk.args;
@@ -214,7 +231,7 @@ export class SlotCopy implements RawObserver {
     for (const [db, before] of this.#cursors) {
       const { next, found } = this.#ops.raw.page(db, { before, count, gapsMax: count });
       for (const { key } of found) {
-        if (this.#mask[keySlot(key)] === 0 || this.#staleKeys.has(idOf(db, key))) continue;
+        if (!this.#isKeyMoving(db, key) || this.#staleKeys.has(idOf(db, key))) continue;
         const stale = { db, key, ranges: undefined };
         this.#staleKeys.set(idOf(db, key), stale);
         this.#firstCopyKeys.add(stale);
@@ -233,12 +250,14 @@ export class SlotCopy implements RawObserver {
   /** Returns false if the rest of the key does not fit into the chunk. */
   #write(chunk: ChunkWriter, stale: StaleKey): boolean {
     const { db, key } = stale;
-    const { raw, applied } = this.#ops;
+    const { raw, applied, shards } = this.#ops;
     const found = raw.find(db, key);
     if (found !== undefined && this.#isUnscanned(db, found)) return true;
     this.#sentDatabases.add(db);
     chunk.select(db);
-    const isGone = found === undefined || isExpiredAt(applied, found.expireAtMs, applied.logTimeMs);
+    // An expired key of a whole tenant still owes its subscribers an event.
+    const isGone = found === undefined ||
+      (shards.isSpread(tenantOf(db)) && isExpiredAt(applied, found.expireAtMs, applied.logTimeMs));
     if (isGone) chunk.delete(key);
     else if (typeof found.value === "string") chunk.string(key, found.value, found);
     else if (this.#writeEntries(chunk, stale, found)) chunk.close(found.value, found);

@@ -1,7 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { keySlot } from "../../../base/slots.ts";
 import { err, type Reply } from "../../../resp/reply.ts";
-import { isInternal } from "../../../storage/databases.ts";
+import { isInternal, tenantOf } from "../../../storage/databases.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
 import { SCAN_PAGE } from "./copy_steps.ts";
 
@@ -15,10 +14,14 @@ export function slotSizes(ops: RedisOperations, cursor: Bytes): Reply {
   if (db === undefined) return ["0", []];
   const before = db === fromDb ? position : Infinity;
   const { next, found } = ops.page(db, { ...SCAN_PAGE, before });
+  const tenant = tenantOf(db);
   const sizes = new Map<number, readonly number[]>();
   ops.readTogether(() => {
     for (const { key } of found) {
-      const slot = keySlot(key);
+      // The block of a whole tenant moves as a unit, so its first slot stands for all.
+      const slot = ops.shards.isSpread(tenant)
+        ? ops.shards.slotOf(db, key)
+        : ops.shards.baseOf(tenant);
       const [, keys = 0, bytes = 0] = sizes.get(slot) ?? [];
       sizes.set(slot, [slot, keys + 1, bytes + (ops.findWithoutUse(db, key)?.dataBytes ?? 0)]);
     }

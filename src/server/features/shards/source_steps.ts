@@ -1,9 +1,11 @@
 import { maxOf } from "../../../base/arrays.ts";
 import { assert } from "../../../base/assert.ts";
-import { hasSlot, keySlot, overlap } from "../../../base/slots.ts";
+import type { MessageCursor } from "../../../base/log_place.ts";
+import { hasSlot, overlap, type SlotRange } from "../../../base/slots.ts";
 import type { DataContext } from "../../../commands/data_context.ts";
 import type { MoveRequest } from "../../../commands/shards_view.ts";
 import { err, type ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
+import { dividesWholeBlock } from "../../../base/placement.ts";
 import {
   hasEnded,
   isInRoster,
@@ -14,6 +16,7 @@ import {
   type SlotRun,
   withClaims,
 } from "../../../storage/metadata/shard_state.ts";
+import { endStays } from "../../../storage/metadata/stays.ts";
 
 const OPEN_MOVES_MAX = 256;
 const ENDED_MOVES_MAX = 128;
@@ -22,6 +25,10 @@ const ENDED_MOVES_MAX = 128;
 export const ATTEMPT_ENDED: ErrorReply = err("the attempt has ended");
 /** The reply to `release` if the target is missing a change. */
 export const CHANGED_SINCE = 0;
+
+const FOLLOWS_SOURCE = err(
+  "A tenant that follows another server cannot move: run REPLICAOF NO ONE first",
+);
 
 /** The attempts of a source that may yet give slots to their targets, and its last attempt. */
 export interface OpenAttempts {
@@ -61,6 +68,21 @@ function findAttempt(
   return moves.find((move) => move.attempt === attempt && phases.includes(move.phase));
 }
 
+/** Whether one of the tenants with these slots replicates from another server. */
+function hasFollower(
+  { ops: { shards }, sources }: DataContext,
+  slots: readonly SlotRange[],
+): boolean {
+  return sources!.active.values().some((tenant) => shards.hasSlotsAmong(tenant, slots));
+}
+
+/** The arguments of the step `release`. */
+interface Release extends Pick<Move, "attempt"> {
+  readonly readAt: number;
+  readonly counts: KeyCounts;
+  readonly cursor?: MessageCursor;
+}
+
 /** The steps of a move in the log of its source. README.md has their order. */
 export const SOURCE_STEPS = {
   queue(context: DataContext, requests: readonly MoveRequest[]): Reply {
@@ -77,9 +99,13 @@ export const SOURCE_STEPS = {
         return err("The target is being removed: repeat balsa shard remove");
       }
       const runs = state.runs.filter(([first, last]) => overlap(slots, [[first, last]]));
-      if (runs.some(([, , owner]) => owner !== state.self)) {
+      if (runs.length === 0 || runs.some(([, , owner]) => owner !== state.self)) {
         return err("Slots are not served by this node: send the command to their owner");
       }
+      if (dividesWholeBlock(roster.placement, slots)) {
+        return err("The slots of a whole tenant move together: run balsa tenant spread first");
+      }
+      if (hasFollower(context, slots)) return FOLLOWS_SOURCE;
       const unreleased = [...open, ...added].filter(({ phase }) => phase !== "released");
       if (unreleased.some((move) => overlap(move.slots, slots))) {
         return err("Some of the slots are already migrating: see CLUSTER GETSLOTMIGRATIONS");
@@ -128,16 +154,14 @@ export const SOURCE_STEPS = {
    * Gives the slots to the target, which has their keys as of the log index `readAt`. Fails if an
    * entry has changed the slots since then. This step is the commit point of a move.
    */
-  release(
-    context: DataContext,
-    { attempt, readAt, counts }: { attempt: number; readAt: number; counts: KeyCounts },
-  ): Reply {
+  release(context: DataContext, { attempt, readAt, counts, cursor }: Release): Reply {
     const move = findAttempt(context, attempt, "paused");
     if (move === undefined) return ATTEMPT_ENDED;
-    // Held elements may return to their keys.
-    const isHeld = context.held?.some((_db, key) => hasSlot(move.slots, keySlot(key)));
-    if (move.changedAt > readAt || isHeld) return CHANGED_SINCE;
+    if (hasFollower(context, move.slots)) return FOLLOWS_SOURCE;
     const { shards } = context.ops;
+    // Held elements may return to their keys.
+    const isHeld = context.held?.some((db, key) => hasSlot(move.slots, shards.slotOf(db, key)));
+    if (move.changedAt > readAt || isHeld) return CHANGED_SINCE;
     const { source, slots } = move;
     const discarded = {
       source,
@@ -152,8 +176,20 @@ export const SOURCE_STEPS = {
       runs: withClaims(shards.state.runs, claimsOf(move)),
       hidden: [...shards.state.hidden, discarded],
     });
+    // A Redis replica would miss all later writes.
+    const streams = context.streams!;
+    for (const tenant of [...streams.active]) {
+      if (shards.hasSlotsAmong(tenant, slots)) streams.of(tenant).end();
+    }
     const changedAt = context.ops.applied.index;
-    return changeMove(context, move, { phase: "released", message: "", changedAt });
+    const position = endStays(context, move);
+    return changeMove(context, move, {
+      phase: "released",
+      message: "",
+      changedAt,
+      cursor,
+      position,
+    });
   },
 
   /** Ends an attempt, and keeps the slots. Unless `isFinal`, another attempt follows. */

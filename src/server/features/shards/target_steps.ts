@@ -16,7 +16,9 @@ import {
   slotsOf,
   withClaims,
 } from "../../../storage/metadata/shard_state.ts";
-import { addCount } from "../../../storage/metadata/shards.ts";
+import { tenantOf } from "../../../storage/databases.ts";
+import { addCount, type ShardTable } from "../../../storage/metadata/shards.ts";
+import { continueStays } from "../../../storage/metadata/stays.ts";
 import { NO_EXPIRY } from "../../../storage/redis_operations.ts";
 import { ChunkLoader } from "./chunks.ts";
 import {
@@ -26,6 +28,7 @@ import {
   claimsOf,
   type OpenAttempts,
 } from "./source_steps.ts";
+import { dropForeignDefinitions } from "./tenant_definitions.ts";
 
 /** The reply to `begin` while the target has old keys of the slots. */
 export const STILL_PURGING = 0;
@@ -66,22 +69,33 @@ export function discardAbandoned(
   }
 }
 
-function removeHidden({ ops: { raw, shards } }: DataContext, db: number, key: Bytes): void {
+function removeHidden({ ops: { raw, shards }, search }: DataContext, db: number, key: Bytes): void {
   const found = raw.find(db, key);
   if (found === undefined) return;
   raw.remove(db, key);
+  search!.onKeyChanged(db, key);
   shards.onHiddenKeyDeleted(db, key, found.expireAtMs !== NO_EXPIRY);
+}
+
+function isArrivingWhole(shards: ShardTable, db: number): boolean {
+  const tenant = tenantOf(db);
+  return !shards.isSpread(tenant) &&
+    shards.state.hidden.some(({ phase, slots }) =>
+      phase !== "discarded" && shards.hasSlotsAmong(tenant, slots)
+    );
 }
 
 /**
  * Handles a hidden key that is due. Expired fields are not deleted yet, because later chunks may
- * still change parts of them.
+ * still change parts of them. A whole tenant's key stays until its source deletes it, or its owner
+ * is this shard, because exactly one of the two must send the keyspace event.
  */
 export function expireHidden(context: DataContext, db: number, key: Bytes): void {
   const { ops, logTimeMs } = context;
   const { expireAtMs } = ops.raw.find(db, key)!;
   const isKeyDue = expireAtMs <= expiredThroughMs(context.version, logTimeMs);
   if (!isKeyDue) ops.raw.setNextExpiry(db, key, logTimeMs + FIELD_CHECK_MS);
+  else if (isArrivingWhole(ops.shards, db)) ops.setExpiry(db, key, logTimeMs + 1);
   else if (context.hasExpired(expireAtMs)) removeHidden(context, db, key);
   else ops.setExpiry(db, key, context.rebaseExpiry(expireAtMs));
 }
@@ -159,6 +173,7 @@ export const TARGET_STEPS = {
     // Without changes, this removes the entry, so the keys become visible.
     shards.updateHidden(hidden);
     shards.update({ runs: withClaims(shards.state.runs, claimsOf(move)) });
+    continueStays(context, move);
     addMoves(context, [{ ...move, phase: "success", updatedMs: context.wallMs }]);
     return OK;
   },
@@ -183,6 +198,7 @@ export const TARGET_STEPS = {
   purged(context: DataContext, step: AttemptId): Reply {
     const hidden = findHidden(context, step);
     if (hidden?.phase === "discarded") context.ops.shards.updateHidden(hidden);
+    dropForeignDefinitions(context);
     return OK;
   },
 };

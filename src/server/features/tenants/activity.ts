@@ -73,7 +73,7 @@ export class TenantActivity {
   rejected = 0;
   /** The most memory that INFO has shown. */
   peakBytes = 0;
-  view: NodeView | undefined;
+  readonly views: { [client in "tenant" | "administrator"]?: NodeView } = {};
 
   constructor(tenant: TenantDefinition, waiting: WaitQueue) {
     this.tenant = tenant;

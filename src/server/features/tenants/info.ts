@@ -18,7 +18,7 @@ type Section = (activity: TenantActivity, sources: TenantInfoSources) => InfoLin
 /** The node's own fields that a tenant sees, by section. */
 const SHARED_FIELDS: Readonly<Record<string, RegExp>> = {
   server:
-    /^(redis_|balsa_version|os$|arch_bits|process_id|run_id|tcp_port|server_time|uptime|hz|availab)/,
+    /^(redis_|balsa_|os$|arch_bits|process_id|run_id|tcp_port|server_time|uptime|hz|availab|proxied)/,
   memory: /^(command_memory_limit|total_system_memory(_human)?)$/,
   persistence:
     /^((async_)?loading|aof_enabled|aof_rewrite|rdb_last_save_time)|_(in_progress|status)$/,
@@ -107,7 +107,7 @@ function stats({ tenant, statistics }: TenantActivity, sources: TenantInfoSource
     ["keyspace_hits", events.hits],
     ["keyspace_misses", events.misses],
     ["total_error_replies", statistics.errorReplies],
-    ...channelLines(pubsub, sources.group.ops.shards.isSharded),
+    ...channelLines(pubsub, sources.group.ops.shards.isSpread(tenant.id)),
   ];
 }
 

@@ -21,6 +21,8 @@ import type { TenantShare } from "./share.ts";
 import { tenantView, type TenantViewOptions } from "./view.ts";
 
 const RATE_WAIT = new Wait("a proxy's repeated request exceeds the tenant's max-rate");
+/** An ACL user needs these permissions for the parameters of a tenant's source. */
+const CONFIG_REQUESTS = [["config", "get", "masterauth"], ["config", "set", "masterauth", ""]];
 
 /** How a client has entered a named tenant. Shards send this to each other. */
 export interface TenantLogin {
@@ -30,12 +32,19 @@ export interface TenantLogin {
   readonly credential?: Credential;
 }
 
+/** How another shard finds a client's tenant; undefined for the default tenant. */
+export function loginOf({ id, name, credential }: ClientTenant): TenantLogin | undefined {
+  return name === "" ? undefined : { tenant: id, name, credential };
+}
+
 export interface NamedTenantOptions
   extends TenantViewOptions, Pick<LoopOptions, "metadata" | "clock" | "deadlines" | "limits"> {
   /** Undefined for a removed tenant. */
   readonly activityOf: (id: TenantId) => TenantActivity | undefined;
   /** The shares with commands in progress, or with waiting sessions. */
   readonly busy: Set<TenantShare>;
+  /** Makes sure that the current iteration of the event loop ends with `Tenants.endTurn`. */
+  readonly scheduleOutput: () => void;
 }
 
 /** A named tenant has permissions, limits, a share of the loop, and its own statistics. */
@@ -72,9 +81,16 @@ export class NamedTenant implements ClientTenant {
     return this.#definition?.replacedAt ?? 0;
   }
 
-  viewOf(node: NodeView): NodeView {
+  viewOf(node: NodeView, session: Session): NodeView {
     const activity = this.#options.activityOf(this.id)!;
-    return activity.view ??= tenantView(this.#options, node, activity);
+    const isAdministrator = this.credential === undefined &&
+      CONFIG_REQUESTS.every((argv) => this.#userRefusal(session, argv) === undefined);
+    return activity.views[isAdministrator ? "administrator" : "tenant"] ??= tenantView(
+      this.#options,
+      node,
+      activity,
+      isAdministrator,
+    );
   }
 
   openStream(): (() => void) | ErrorReply {
@@ -110,7 +126,10 @@ export class NamedTenant implements ClientTenant {
     const { deadlines } = this.#options;
     const tenant = this.#definition;
     if (tenant === undefined) return TENANT_REMOVED;
-    const refusal = this.refusal(command, argv);
+    let refusal = this.refusal(command, argv);
+    if (this.credential === undefined && tenantPermission(command) === "administrator") {
+      refusal ??= this.#userRefusal(session, argv);
+    }
     // Commands such as MULTI and SELECT are exempt from `max-rate`, because rejecting one would
     // change the meaning of the client's next commands.
     if (refusal !== undefined || !isRateLimited(this, session, command, argv)) return refusal;
@@ -120,6 +139,13 @@ export class NamedTenant implements ClientTenant {
     const { rate } = this.#options.activityOf(tenant.id)!;
     if (!rate.isExceeded(tenant.limits["max-rate"], deadlines.nowMs)) return undefined;
     return limitError(RATE_EXCEEDED, tenant, "max-rate");
+  }
+
+  /** TENANT USE must not give an ACL user the administrative commands that its rules deny. */
+  #userRefusal({ user }: Session, argv: readonly Bytes[]): ErrorReply | undefined {
+    const { access } = this.#options.connections;
+    const sender = { user, restriction: access.restrictionOf(user) };
+    return access.refusal(sender, resolve(argv) as RunnableCommand, argv, /* db */ 0);
   }
 
   /** Makes a request wait for its tenant's deliveries or share; undefined if it need not wait. */
@@ -140,6 +166,8 @@ export class NamedTenant implements ClientTenant {
     const isIndexed = command.path === "write" && argv.length > 2 &&
       this.#options.metadata.search.covering(session.db, argv[1]).length > 0;
     activity.share.recordAdmission(session, bytes, isIndexed);
+    // Only the end of a turn renews the share, and a command that begins to wait requests none.
+    this.#options.scheduleOutput();
     if (isRateLimited(this, session, command, argv)) activity.rate.takeToken();
   }
 
@@ -179,7 +207,7 @@ export class NamedTenant implements ClientTenant {
   }
 }
 
-const EXEMPT_FROM_RATE = /^(auth|hello|select|multi|discard|watch|unwatch|reset|quit)$/;
+const EXEMPT_FROM_RATE = /^(auth|hello|select|multi|discard|watch|unwatch|reset|quit|replconf)$/;
 /** The commands with which a proxy restores the state of a connection. */
 const RESTORES_CONNECTION = /^(client\|(?!list|kill).*|[ps]?subscribe|monitor|readonly)$/;
 
@@ -206,7 +234,7 @@ function permissionRefusal(
   argv: readonly Bytes[],
 ): ErrorReply | undefined {
   const permission = tenantPermission(command) ?? "none";
-  if (permission === "none") {
+  if (permission === "none" || (permission === "administrator" && tenant.credential)) {
     return new ErrorReply(
       `NOPERM Tenant '${tenant.name}' has no permissions to run the '${command.name}' command: ` +
         "it needs an administrator's password",

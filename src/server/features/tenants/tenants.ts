@@ -134,7 +134,7 @@ export class Tenants implements TenantsView, Rule {
     const { connections } = activity;
     const refusal = connections.has(session)
       ? undefined
-      : activity.admitConnection(session.attempt?.isRestoring);
+      : activity.admitConnection(session.attempt?.isRestoring && !session.attempt.isRedirected);
     if (refusal !== undefined) {
       session.close();
       return refusal;

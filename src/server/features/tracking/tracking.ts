@@ -255,9 +255,9 @@ export class Tracking implements TouchListener {
   }
 
   /** Invalidates keys that have left the shard. Clients that track by prefix drop their caches. */
-  invalidateWhere(isAffected: (key: Bytes) => boolean): void {
+  invalidateWhere(isAffected: (tenant: TenantId, key: Bytes) => boolean): void {
     for (const key of this.#readers.keys()) {
-      if (isAffected(splitScopedName(key)[1])) this.#invalidate(key);
+      if (isAffected(...splitScopedName(key))) this.#invalidate(key);
     }
     for (const client of this.#clients.values()) {
       if (client.tracking?.bcast) this.#queueInvalidation(client, null);

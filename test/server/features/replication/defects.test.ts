@@ -8,32 +8,23 @@ import {
   SourceLink,
   type SourceLinkOptions,
 } from "../../../../src/server/features/replication/source_link.ts";
-import type { SettingsTable } from "../../../../src/storage/metadata/settings.ts";
-import { SourceTable } from "../../../../src/storage/metadata/source.ts";
-import { StreamTable } from "../../../../src/storage/metadata/stream_position.ts";
+import { SettingsTable } from "../../../../src/storage/metadata/settings.ts";
 import { until } from "../../../system/harness.ts";
 import type { DataCommand } from "../../../../src/commands/command.ts";
 import { findCommand } from "../../../../src/commands/table.ts";
-
-function settings(): SettingsTable {
-  const values = new Map<string, string>();
-  return {
-    find: values.get.bind(values),
-    set: values.set.bind(values),
-  } as unknown as SettingsTable;
-}
 
 function defect(): never {
   throw new TypeError("a defect");
 }
 
 test("a bug in replication from a source is logged as the reason for the stop", async () => {
-  const source = new SourceTable(settings());
+  const source = new SettingsTable().sources.of(0);
   source.update({ run: 1, host: "127.0.0.1", port: 1 });
   const steps: (readonly string[])[] = [];
   let nowMs = 0;
   const link = new SourceLink({
     config: { text: defect, number: defect, flag: defect },
+    setting: defect,
     clock: { monotonicMs: () => nowMs },
     logger: { error: () => {} },
     table: source,
@@ -49,12 +40,12 @@ test("a bug in replication from a source is logged as the reason for the stop", 
 });
 
 test("a bug in the stream for replicas fails no write, and starts a new stream", () => {
-  const table = new StreamTable(settings());
+  const table = new SettingsTable().streams.of(0);
   table.update({ run: 1, isOn: true, offset: 100 });
   const failures: string[] = [];
   const backlog = new Backlog();
-  const effects = new Effects(table, backlog, {
-    onIdleChanged: () => {},
+  const effects = new Effects(table, {
+    onAdded: (addition) => backlog.add(addition),
     onAllocate: () => {},
     onFailure: (error) => failures.push(String(error)),
   });
