@@ -36,11 +36,31 @@ export function duration(ms: number): string {
 }
 
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
+const TIME_PART = /(\d+(?:\.\d+)?)\s*(s|min|m|h|d)\s*/gi;
 
-/** The seconds in "90", "15m", "2h" or "7d". */
+/** The whole seconds in "90", "15m", "1.5 h", or a text of `duration` such as "3 h 20 min". */
 export function secondsOf(text: string): number | undefined {
-  const match = /^(\d+)\s*([smhd]?)$/i.exec(text.trim());
-  return match === null
-    ? undefined
-    : Number(match[1]) * UNIT_SECONDS[match[2].toLowerCase() || "s"];
+  const time = text.trim();
+  if (/^\d+$/.test(time)) return Number(time);
+  if (time === "" || time.replace(TIME_PART, "") !== "") return undefined;
+  const parts = [...time.matchAll(TIME_PART)]
+    .map(([, amount, unit]) => Number(amount) * UNIT_SECONDS[unit[0].toLowerCase()]);
+  return Math.round(parts.reduce((sum, part) => sum + part));
+}
+
+/** A number of `count`. Before a unit, the comma could be a decimal one. */
+const GROUPED = /^[1-9]\d{0,2}(,\d{3})+$/;
+const SIZE = /(?<![\w.,])(\d+(?:\.\d+)?) ?(?:([kmgt])(i?b)?|b)(?!\w)/gi;
+
+/**
+ * Rewrites the sizes and numbers in a text as the server takes them: "1.5 MB" becomes "1572864b",
+ * and "10,000" becomes "10000". As in Redis, MB is the same as MiB, and M is a million.
+ */
+export function withPlainNumbers(text: string): string {
+  const ungrouped = text.trim().replace(GROUPED, (digits) => digits.replaceAll(",", ""));
+  return ungrouped.replace(SIZE, (_, amount: string, prefix?: string, suffix?: string) => {
+    const power = prefix === undefined ? 0 : "kmgt".indexOf(prefix.toLowerCase()) + 1;
+    // Round up, because the size 0 means no limit.
+    return `${Math.ceil(Number(amount) * (suffix === undefined ? 1000 : 1024) ** power)}b`;
+  });
 }

@@ -125,3 +125,8 @@ export function messageOf(error: unknown): string {
 export function isRefusal(message: string): boolean {
   return message.startsWith(REFUSED);
 }
+
+/** Whether an error of the server means that the user may run a command, but not on its key. */
+export function isKeyRefusal(error: string | null): boolean {
+  return error !== null && messageOf(error) === `${REFUSED} access this key.`;
+}

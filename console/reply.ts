@@ -12,7 +12,8 @@ export class Status {
   }
 }
 
-export type Reply = null | number | Bytes | Status | ReplyError | readonly Reply[];
+/** An integer is a bigint only if a number could not hold it exactly. */
+export type Reply = null | number | bigint | Bytes | Status | ReplyError | readonly Reply[];
 
 /** The names and values of a map, which RESP2 sends as a flat array. */
 export function fieldsOf(reply: Reply | undefined): ReadonlyMap<Bytes, Reply> {
@@ -45,7 +46,7 @@ export function parseReplies(data: Bytes): Reply[] {
       case "-":
         return new ReplyError(rest);
       case ":":
-        return Number(rest);
+        return Number.isSafeInteger(Number(rest)) ? Number(rest) : BigInt(rest);
       case "$": {
         const length = Number(rest);
         if (length < 0) return null;

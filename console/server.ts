@@ -33,7 +33,7 @@ export function setToken(token: string): void {
 
 function headers(more: Record<string, string> = {}): Record<string, string> {
   const token = sessionStorage.getItem(TOKEN) ?? "";
-  const all = { ...more, "Balsa-Console": "1" };
+  const all = { "Balsa-Console": "page", ...more };
   return token === "" ? all : { ...all, "Authorization": `Bearer ${encode(token)}` };
 }
 
@@ -103,11 +103,16 @@ function percentEncode(bytes: Bytes): string {
 }
 
 /** Without `db`, the node chooses the user's database. */
-function post(name: string, request: object, db: number | undefined): Promise<Response> {
+function post(
+  name: string,
+  request: object,
+  db: number | undefined,
+  sender: "page" | "prompt" = "page",
+): Promise<Response> {
   const database: Record<string, string> = db === undefined ? {} : { "Balsa-Database": `${db}` };
   return ask(`/console/api/${name}`, {
     method: "POST",
-    headers: { "Upstash-Response-Format": "resp2", ...database },
+    headers: { "Upstash-Response-Format": "resp2", "Balsa-Console": sender, ...database },
     body: JSON.stringify(request),
   });
 }
@@ -123,7 +128,10 @@ export async function callForJson<Value>(
 
 /** A request to the console's API that is answered in RESP. A refusal is a single error. */
 export async function call(name: string, request: object, db?: number): Promise<Reply[]> {
-  const response = await post(name, request, db);
+  return repliesOf(await post(name, request, db));
+}
+
+async function repliesOf(response: Response): Promise<Reply[]> {
   const body = await response.arrayBuffer().catch(() => Promise.reject(offline()));
   const data = bytesOf(new Uint8Array(body));
   if (response.headers.get("content-type") === "application/octet-stream") {
@@ -153,10 +161,19 @@ export async function run(argv: Argv, db?: number): Promise<Reply> {
   return (await runAll([argv], db))[0];
 }
 
-/** Runs commands as one transaction. Returns what EXEC does. */
-export async function transaction(commands: readonly Argv[], db: number): Promise<Reply> {
-  const replies = await call("commands", { commands, isAtomic: true }, db);
-  return replies.length === 1 && replies[0] instanceof ReplyError ? replies[0] : replies;
+/**
+ * Runs a command of the prompt, or a transaction, for which it returns what EXEC does. Unlike the
+ * console's own commands, these appear in the slow log.
+ */
+export async function runTyped(
+  commands: readonly Argv[],
+  db: number,
+  isAtomic: boolean,
+): Promise<Reply> {
+  const response = await post("commands", { commands, isAtomic }, db, "prompt");
+  const replies = await repliesOf(response);
+  const isRefused = replies.length === 1 && replies[0] instanceof ReplyError;
+  return isAtomic && !isRefused ? replies : replies[0];
 }
 
 /** Reads the versions that a later write compares. Call it before reading the values to show. */

@@ -1,152 +1,50 @@
 import { useState } from "preact/hooks";
-import { type Bytes, randomName } from "../bytes.ts";
+import type { Bytes } from "../bytes.ts";
 import type { Field, Values } from "../dialogs.tsx";
 import { dateAndTime } from "../format.ts";
 import { Choice } from "../parts.tsx";
 import { patternOf } from "../restore_command.ts";
 import { type Argv, pipeline, run, runAll } from "../server.ts";
 import { type Edit, is } from "./edit.ts";
-import { Elements, type Form, type Item, type Items, type Wanted } from "./elements.tsx";
+import { Elements, type Form, type Item, valueField, type Wanted } from "./elements.tsx";
 import type { ViewProps } from "./key_view.tsx";
+import { type Batches, byIteration, byPosition } from "./pages.ts";
 import { Positions } from "./positions.tsx";
 
-/** How many elements before an edited one must also be unchanged, since lists allow duplicates. */
-const NEIGHBORS = 10;
-/** The number of elements that one search request scans. */
+/** The number of elements that one request scans, without and with a search text. */
+const LISTED = 1000;
 const SEARCHED = 5000;
-
-function valueField(value: Bytes = ""): Field {
-  return { name: "value", label: "Value", value, isBytes: true, isLong: true, isOptional: true };
-}
 
 function nameField(label: string, value?: Bytes): Field {
   const isReadOnly = value !== undefined;
   return { name: "name", label, value, isBytes: true, isOptional: true, isReadOnly };
 }
 
-export function ListView(props: ViewProps) {
-  const { name: key, db } = props;
-  const read = async ({ limit }: Wanted): Promise<Items> => {
-    const values = await run(["LRANGE", key, "0", `${limit}`], db) as Bytes[];
-    const items = values.slice(0, limit).map((_, at) => listItem(key, values, at));
-    return { items, isWhole: values.length <= limit };
-  };
-  const add: Form = {
-    fields: [valueField(), { name: "end", label: "Position", options: ["tail", "head"] }],
-    edit: ({ value, end }) => {
-      const [push, pop, index] = end === "head" ? ["LPUSH", "LPOP", "0"] : ["RPUSH", "RPOP", "-1"];
-      return {
-        key,
-        done: "Added to",
-        conditions: [is(["TYPE", key], "list")],
-        writes: [[push, key, value]],
-        draft: value,
-        undo: {
-          guards: [["LLEN", key], ["LRANGE", key, index, index]],
-          writes: () => [[pop, key]],
-        },
-      };
-    },
-  };
-  return (
-    <Elements
-      {...props}
-      columns={[["Index", "number"], ["Value", "value"]]}
-      length={["LLEN", key]}
-      read={read}
-      add={add}
-    />
-  );
-}
-
-function listItem(key: Bytes, values: readonly Bytes[], at: number): Item {
-  const old = values[at];
-  const from = Math.max(0, at - NEIGHBORS);
-  const range = ["LRANGE", key, `${from}`, `${at}`];
-  const common = () => ({
-    key,
-    conditions: [is(range, values.slice(from, at + 1))],
-    conflict: "A client has changed the list, so this index may hold another element now.",
-  });
-  const remove = (): Edit => {
-    // Redis removes and inserts only by value, so the element temporarily gets a unique value.
-    const mark = randomName();
-    const insert = [
-      ["LSET", key, `${at - 1}`, mark],
-      ["LINSERT", key, "AFTER", mark, old],
-      ["LSET", key, `${at - 1}`, values[at - 1]],
-    ];
-    return {
-      ...common(),
-      done: "Removed from",
-      writes: at === 0 ? [["LPOP", key]] : [["LSET", key, `${at}`, mark], ["LREM", key, "1", mark]],
-      undo: {
-        guards: [range],
-        writes: ({ lostExpiry }) => at === 0 ? [["LPUSH", key, old], ...lostExpiry] : insert,
-      },
-      fallback: {
-        label: "Remove by value",
-        text: "You can remove the first element that has this value. That cannot be undone.",
-        edit: {
-          key,
-          done: "Removed from",
-          conditions: [{ ...is(["LPOS", key, old], null), isNegated: true }],
-          conflict: "The list no longer has this value.",
-          writes: [["LREM", key, "1", old]],
-        },
-      },
-    };
-  };
-  const edit = ({ value }: Values): Edit | undefined =>
-    value === old ? undefined : {
-      ...common(),
-      done: "Changed",
-      writes: [["LSET", key, `${at}`, value]],
-      draft: value,
-      undo: { guards: [range], writes: () => [["LSET", key, `${at}`, old]] },
-    };
-  return {
-    id: `${at}`,
-    cells: [`${at}`, old],
-    change: () => ({ fields: [valueField(old)], edit }),
-    remove,
-  };
-}
-
 const inOrder = new Intl.Collator(undefined, { numeric: true });
 
-/**
- * Scans a hash, set or sorted set for names that contain the search text. Returns the names with
- * their values: an exact match first, and then the others, sorted.
- */
-async function scan(
+/** The commands that scan a hash, a set or a sorted set, and that look up one name. */
+type Commands = readonly [scan: "HSCAN" | "SSCAN" | "ZSCAN", lookup: string];
+
+/** Yields the names that contain the search text: an exact match first, and each batch sorted. */
+async function* scanNames(
   { name: key, db }: ViewProps,
-  [command, lookup]:
-    | readonly ["HSCAN", "HGET"]
-    | readonly ["SSCAN", "SISMEMBER"]
-    | readonly [
-      "ZSCAN",
-      "ZSCORE",
-    ],
-  { limit, search, signal }: Wanted,
-): Promise<{ readonly rows: readonly (readonly [Bytes, Bytes])[]; readonly isWhole: boolean }> {
-  const width = command === "SSCAN" ? 1 : 2;
-  const found = new Map<Bytes, Bytes>();
+  [command, lookup]: Commands,
+  search: Bytes,
+): Batches<Bytes> {
   const exact = search === "" ? null : await run([lookup, key, search], db);
-  if (exact !== null && exact !== 0) found.set(search, String(exact));
+  const seen = new Set(exact === null || exact === 0 ? [] : [search]);
+  yield [...seen];
   const options = search === ""
-    ? ["COUNT", `${limit}`]
+    ? ["COUNT", `${LISTED}`]
     : ["MATCH", `*${patternOf(search)}*`, "COUNT", `${SEARCHED}`];
-  let cursor = "0";
-  do {
-    const [next, flat] = await run([command, key, cursor, ...options], db) as [Bytes, Bytes[]];
-    for (let at = 0; at < flat.length; at += width) found.set(flat[at], flat[at + width - 1]);
+  if (command !== "SSCAN") options.push(command === "HSCAN" ? "NOVALUES" : "NOSCORES");
+  for (let cursor = "0";;) {
+    const [next, names] = await run([command, key, cursor, ...options], db) as [Bytes, Bytes[]];
+    const batch = names.filter((name) => !seen.has(name) && seen.add(name)).sort(inOrder.compare);
+    if (next === "0") return batch;
+    yield batch;
     cursor = next;
-  } while (cursor !== "0" && found.size < limit && !signal.aborted);
-  const rows = [...found].sort(([a], [b]) =>
-    Number(b === search) - Number(a === search) || inOrder.compare(a, b)
-  );
-  return { rows: rows.slice(0, limit), isWhole: cursor === "0" && rows.length <= limit };
+  }
 }
 
 /** An edit that adds a new element. It applies only if `lookup` still returns `missing`. */
@@ -169,15 +67,19 @@ function addition(
 
 export function HashView(props: ViewProps) {
   const { name: key, db } = props;
-  const read = async (wanted: Wanted): Promise<Items> => {
-    const { rows, isWhole } = await scan(props, ["HSCAN", "HGET"], wanted);
-    const names = rows.map(([field]) => field);
-    const [times] = await pipeline(names.length === 0 ? [] : [expiryRead(key, names)], db);
-    const items = rows.map(([field, value], i) =>
-      hashItem(key, field, value, Array.isArray(times) ? times[i] : undefined)
-    );
-    return { items, isWhole };
+  const load = async (fields: readonly Bytes[]): Promise<Item[]> => {
+    const [values, [times]] = await Promise.all([
+      runAll(fields.map((field) => ["HGET", key, field]), db),
+      pipeline(fields.length === 0 ? [] : [expiryRead(key, fields)], db),
+    ]);
+    return fields.flatMap((field, i) => {
+      const value = values[i] as Bytes | null;
+      const expireAtMs = Array.isArray(times) ? times[i] : undefined;
+      return value === null ? [] : [hashItem(key, field, value, expireAtMs)];
+    });
   };
+  const pages = ({ search, signal }: Wanted) =>
+    byIteration(scanNames(props, ["HSCAN", "HGET"], search), load, signal);
   const add: Form = {
     fields: [nameField("Field"), valueField()],
     edit: ({ name, value }) => ({
@@ -194,7 +96,7 @@ export function HashView(props: ViewProps) {
       {...props}
       columns={[["Field", "name"], ["Value", "value"]]}
       length={["HLEN", key]}
-      read={read}
+      pages={pages}
       searchLabel="Find a field"
       add={add}
     />
@@ -232,6 +134,7 @@ function hashItem(key: Bytes, field: Bytes, old: Bytes, expireAtMs: number | und
     writes: [["HDEL", key, field]],
     undo: {
       saves: [expiry],
+      survival: ["HEXISTS", key, field],
       guards: [get],
       writes: ({ saved, lostExpiry }) => {
         const [atMs] = saved[0] as number[];
@@ -265,10 +168,9 @@ export function SetView(props: ViewProps) {
     });
     return { id: member, cells: [member], remove };
   };
-  const read = async (wanted: Wanted): Promise<Items> => {
-    const { rows, isWhole } = await scan(props, ["SSCAN", "SISMEMBER"], wanted);
-    return { items: rows.map(([member]) => item(member)), isWhole };
-  };
+  const load = (members: readonly Bytes[]) => Promise.resolve(members.map(item));
+  const pages = ({ search, signal }: Wanted) =>
+    byIteration(scanNames(props, ["SSCAN", "SISMEMBER"], search), load, signal);
   const add: Form = {
     fields: [nameField("Member")],
     edit: ({ name }) =>
@@ -279,7 +181,7 @@ export function SetView(props: ViewProps) {
       {...props}
       columns={[["Member", "value"]]}
       length={["SCARD", key]}
-      read={read}
+      pages={pages}
       searchLabel="Find a member"
       add={add}
     />
@@ -296,24 +198,28 @@ export function SortedSetView(props: ViewProps) {
   const [onMap, setOnMap] = useState(false);
   const [order, setOrder] = useState<"highest" | "lowest">("highest");
   const [range, rank] = order === "highest" ? ["ZREVRANGE", "ZREVRANK"] : ["ZRANGE", "ZRANK"];
-  const read = async (wanted: Wanted): Promise<Items> => {
-    const { limit, search } = wanted;
-    if (search !== "") {
-      const { rows, isWhole } = await scan(props, ["ZSCAN", "ZSCORE"], wanted);
-      const ranks = await runAll(rows.map(([member]) => [rank, key, member]), db);
-      const items = rows.flatMap(([member, score], i) =>
-        ranks[i] === null ? [] : [scoredItem(key, member, score, Number(ranks[i]))]
-      );
-      return { items, isWhole };
-    }
-    const flat = await run([range, key, "0", `${limit}`, "WITHSCORES"], db) as Bytes[];
-    const length = Math.min(limit, flat.length / 2);
-    const items = Array.from(
-      { length },
-      (_, i) => scoredItem(key, flat[2 * i], flat[2 * i + 1], i),
-    );
-    return { items, isWhole: flat.length <= 2 * limit };
+  const load = async (members: readonly Bytes[]): Promise<Item[]> => {
+    const reads = members.flatMap((member) => [["ZSCORE", key, member], [rank, key, member]]);
+    const replies = await runAll(reads, db);
+    return members.flatMap((member, i) => {
+      const [score, place] = [replies[2 * i] as Bytes | null, replies[2 * i + 1]];
+      return score === null || place === null
+        ? []
+        : [scoredItem(key, member, score, Number(place))];
+    });
   };
+  const ranked = async (first: number, last: number): Promise<Item[]> => {
+    const flat = await run([range, key, `${first}`, `${last}`, "WITHSCORES"], db) as Bytes[];
+    const length = flat.length / 2;
+    return Array.from(
+      { length },
+      (_, i) => scoredItem(key, flat[2 * i], flat[2 * i + 1], first + i),
+    );
+  };
+  const pages = ({ search, signal }: Wanted) =>
+    search === ""
+      ? byPosition(async () => Number(await run(["ZCARD", key], db)), ranked)
+      : byIteration(scanNames(props, ["ZSCAN", "ZSCORE"], search), load, signal);
   const add: Form = {
     fields: [nameField("Member"), { name: "score", label: "Score", value: "0" }],
     check: checkScore,
@@ -329,8 +235,9 @@ export function SortedSetView(props: ViewProps) {
       {...props}
       columns={[["Rank", "number"], ["Score", "number"], ["Member", "value"]]}
       length={["ZCARD", key]}
-      read={read}
+      pages={pages}
       order={order}
+      position="rank"
       searchLabel="Find a member"
       add={add}
       controls={

@@ -1,5 +1,5 @@
 import { useEffect } from "preact/hooks";
-import type { EditRequest } from "../../src/listeners/console/api_types.ts";
+import type { Argv, EditRequest } from "../../src/listeners/console/api_types.ts";
 import { type Bytes, shown } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
 import { escaped, plainText } from "../escapes.ts";
@@ -12,7 +12,7 @@ import { type Edit, is } from "./edit.ts";
 
 const UNDO_MS = 60_000;
 const CHANGED = "A client has changed the key since this page read it.";
-const CHANGED_SINCE = "A client has changed the key since your edit. Undo would overwrite that.";
+const CHANGED_SINCE = "The key has changed or expired since your edit.";
 
 /** Incremented when the console has changed keys, or has found them changed. */
 export const keysVersion = new Shared(0);
@@ -47,12 +47,19 @@ export function unchanged(key: Bytes): void {
  */
 export async function commit(edit: Edit, db: number): Promise<boolean> {
   if (isWriting.value) return false;
-  const { key, conditions, writes, undo, fallback } = edit;
+  const { key, conditions, writes, undo, fallback, survival } = edit;
+  if (undo?.obstacle !== undefined) {
+    isWriting.set(true);
+    const obstacle = await undo.obstacle(db).catch(messageOf);
+    isWriting.set(false);
+    if (obstacle !== undefined) return await commitWithoutUndo(edit, obstacle, db);
+  }
+  const guards = undo === undefined ? [] : [["TYPE", key], ...undo.guards];
   const request: EditRequest = {
     conditions,
     writes,
     before: undo === undefined ? [] : [["PEXPIRETIME", key], ["PTTL", key], ...undo.saves ?? []],
-    after: undo === undefined ? [] : [["TYPE", key], ...undo.guards],
+    after: survival === undefined ? guards : [...guards, survival],
   };
   isWriting.set(true);
   const [reply] = await call("edit", request, db).catch((error: Error) => [error]);
@@ -66,7 +73,10 @@ export async function commit(edit: Edit, db: number): Promise<boolean> {
   }
   readAgain();
   if (reply !== null) {
-    notify(`${edit.done} ${shown(key)}`, undoOf(edit, request, reply as Reply[][], db));
+    const replies = reply as Reply[][];
+    const hasExpired = survival !== undefined && replies[2].at(-1) === 0;
+    const text = hasExpired ? "The TTL has run out, so nothing came back to" : edit.done;
+    notify(`${text} ${shown(key)}`, undoOf(edit, guards, replies, db));
     return true;
   }
   const answer = await askUser({
@@ -80,6 +90,22 @@ export async function commit(edit: Edit, db: number): Promise<boolean> {
   return answer !== undefined && fallback !== undefined && await commit(fallback.edit, db);
 }
 
+/** Asks before an edit whose undo would fail. */
+async function commitWithoutUndo(edit: Edit, obstacle: string, db: number): Promise<boolean> {
+  const { key, action = "Write", fallback } = edit;
+  const answer = await askUser({
+    title: `${action} ${shown(key)}?`,
+    text: `This cannot be undone. ${obstacle}`,
+    confirm: action,
+    isDangerous: true,
+  });
+  return answer !== undefined && await commit({
+    ...edit,
+    undo: undefined,
+    fallback: fallback && { ...fallback, edit: { ...fallback.edit, undo: undefined } },
+  }, db);
+}
+
 function draftOf({ draft }: Edit) {
   if (draft === undefined || draft === "") return undefined;
   return <Copyable label="Your input" text={plainText(draft, true) ?? escaped(draft, true)} />;
@@ -88,7 +114,7 @@ function draftOf({ draft }: Edit) {
 /** The undo function; undefined if the edit is irreversible, or the user lacks read permissions. */
 function undoOf(
   { key, done, undo }: Edit,
-  request: EditRequest,
+  guards: readonly Argv[],
   [[expireAtMs, ttlMs, ...saved], results, after]: readonly Reply[][],
   db: number,
 ): Notice["undo"] {
@@ -100,14 +126,15 @@ function undoOf(
   const isGone = after[0] instanceof Status && after[0].text === "none";
   const writes = undo.writes({ saved, results, expiry, lostExpiry: isGone ? expiry : [] });
   if (writes.length === 0) return undefined;
-  const conditions = request.after.map((read, i) => is(read, after[i]));
+  const conditions = [...guards.map((read, i) => is(read, after[i])), ...undo.conditions ?? []];
   const endMs = writes.includes(expiry[0]) ? Date.now() + Number(ttlMs) : Infinity;
   return async () => {
     if (Date.now() >= endMs) {
       const text = "The key's earlier TTL has run out, so Undo would leave no key.";
       return void await askUser({ title: "Nothing was written", text });
     }
-    const inverse = { key, done: `Undone: ${done}`, conditions, writes, conflict: CHANGED_SINCE };
+    const { conflict = CHANGED_SINCE, survival } = undo;
+    const inverse = { key, done: `Undone: ${done}`, conditions, writes, conflict, survival };
     if (await commit(inverse, db)) undo.onUndone?.();
   };
 }

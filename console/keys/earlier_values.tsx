@@ -7,6 +7,8 @@ import { count, counted, dateAndTime, duration } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { Choice, Pending } from "../parts.tsx";
 import { callForJson } from "../server.ts";
+import { commit } from "./commit.tsx";
+import { reverting, type Seen } from "./key_edits.ts";
 import { JSON_TYPE, moduleType } from "./key_types.ts";
 import { Type } from "./tree.tsx";
 
@@ -17,13 +19,15 @@ const SPANS = [["1 h", HOUR_MS], ["6 h", 6 * HOUR_MS], ["1 d", DAY_MS], [
   7 * DAY_MS,
 ]] as const;
 const POLL_MS = 300;
+/** Leaves time to look at a restored key, and to set another TTL. */
+const RENEWED_TTL_MS_MIN = 60_000;
 const CLIENT = randomName();
 
 interface EarlierValuesProps {
   readonly name: Bytes;
   readonly db: number;
   /** Undefined while the key's present value is being read. */
-  readonly restore: ((payload: Bytes) => Promise<boolean>) | undefined;
+  readonly seen: Seen | undefined;
 }
 
 /** The values that a key had, from the continuous backup. */
@@ -94,13 +98,35 @@ export function EarlierValues(props: EarlierValuesProps) {
   );
 }
 
+/** When a restored key expires, and how the question says so. A missing key gets its old TTL. */
+function restoredExpiry(
+  seen: Seen,
+  { expireAtMs, timeMs }: KeyVersion,
+): { readonly text: string; readonly atMs: () => number } {
+  if (seen.type !== "none") {
+    const ttl = seen.expireAtMs > 0 ? "keeps its present TTL" : "has no TTL now, and gets none";
+    const text = `It replaces the whole present value. The key ${ttl}.`;
+    return { text, atMs: () => seen.expireAtMs };
+  }
+  if (expireAtMs < 0) return { text: "The key had no TTL, and gets none.", atMs: () => -1 };
+  if (expireAtMs > Date.now()) {
+    const text = `The key expires at ${dateAndTime(expireAtMs)}, as it would have.`;
+    return { text, atMs: () => expireAtMs };
+  }
+  const ttlMs = Math.max(RENEWED_TTL_MS_MIN, Math.round(expireAtMs - timeMs));
+  const text = `Its TTL ran out at ${dateAndTime(expireAtMs)}, so the key gets a new one of ${
+    duration(ttlMs)
+  }.`;
+  return { text, atMs: () => Date.now() + ttlMs };
+}
+
 interface VersionProps extends EarlierValuesProps {
   readonly version: KeyVersion;
   /** For the oldest version: the start of the list. */
   readonly atMs: number | undefined;
 }
 
-function Version({ name, db, restore, version, atMs }: VersionProps) {
+function Version({ name, db, seen, version, atMs }: VersionProps) {
   const { index, type, length, preview, payload, changes, expireAtMs } = version;
   const timeMs = atMs ?? version.timeMs;
   const isText = type === "string" || moduleType(type) !== undefined;
@@ -109,13 +135,16 @@ function Version({ name, db, restore, version, atMs }: VersionProps) {
     ? shown(preview[0][0])
     : preview.map((cells) => cells.map((cell) => shortened(cell)).join("  ")).join("\n");
   const confirm = async () => {
+    if (seen === undefined) return;
+    const expiry = restoredExpiry(seen, version);
     const answer = await askUser({
       title: `Restore the value of ${dateAndTime(timeMs)}?`,
-      text: "It replaces the whole present value. The key keeps its present TTL.",
+      text: expiry.text,
       confirm: "Restore",
       isDangerous: true,
     });
-    if (answer !== undefined) await restore?.(payload!);
+    if (answer === undefined) return;
+    await commit(reverting(seen, { payload: payload!, expireAtMs: expiry.atMs() }), db);
   };
   const facts = [
     type === "string" || type === JSON_TYPE
@@ -135,7 +164,12 @@ function Version({ name, db, restore, version, atMs }: VersionProps) {
         </span>
         {payload !== undefined
           ? (
-            <button type="button" class="quiet writes" onClick={() => void confirm()}>
+            <button
+              type="button"
+              class="quiet writes"
+              aria-disabled={seen === undefined}
+              onClick={() => void confirm()}
+            >
               Restore
             </button>
           )

@@ -1,7 +1,8 @@
 import { KEY_VERSION } from "../../src/listeners/console/api_types.ts";
 import type { Bytes } from "../bytes.ts";
 import type { Argv } from "../server.ts";
-import { type Edit, type Inverse, is } from "./edit.ts";
+import { type Edit, is } from "./edit.ts";
+import { restoring } from "./key_copy.ts";
 
 /** A key as the page shows it. */
 export interface Seen {
@@ -9,8 +10,8 @@ export interface Seen {
   readonly type: string;
   /** Changes with each write to the key. */
   readonly version: number;
-  /** Whether Undo can restore the whole value. */
-  readonly isCopied: boolean;
+  /** As PEXPIRETIME returns it; -1 if the user may not read it. */
+  readonly expireAtMs: number;
 }
 
 /** An edit of the whole key. After a conflict, the user may apply it to the current value. */
@@ -20,7 +21,7 @@ function ofWholeKey(
   edit: Pick<Edit, "done" | "writes" | "undo"> & Partial<Edit>,
 ): Edit {
   const always = [is(["TYPE", key], type), ...edit.conditions ?? []];
-  const anyway = { ...edit, key, conditions: always };
+  const anyway = { ...edit, key, action, conditions: always };
   const text = "If the key changes all the time, you can apply the change to its present value.";
   return {
     ...anyway,
@@ -29,22 +30,10 @@ function ofWholeKey(
   };
 }
 
-/** An undo that restores the whole value. The DUMP payload is only saved, and never compared. */
-function restoring({ key, isCopied }: Seen): Inverse | undefined {
-  if (!isCopied) return undefined;
-  return {
-    saves: [["DUMP", key]],
-    guards: [[KEY_VERSION, key]],
-    writes: ({ saved: [payload], expiry }) =>
-      typeof payload === "string"
-        ? [["RESTORE", key, "0", payload, "REPLACE"], ...expiry]
-        : [["UNLINK", key]],
-  };
-}
-
 export function deletion(seen: Seen): Edit {
-  const writes = [["UNLINK", seen.key]];
-  return ofWholeKey(seen, "Delete", { done: "Deleted", writes, undo: restoring(seen) });
+  const { key, type } = seen;
+  const undo = restoring(key, type);
+  return ofWholeKey(seen, "Delete", { done: "Deleted", writes: [["UNLINK", key]], undo });
 }
 
 export function renaming(seen: Seen, to: Bytes, onUndone: () => void): Edit {
@@ -75,15 +64,23 @@ export function expiring(seen: Seen, seconds: number | undefined): Edit {
   });
 }
 
-/** Replaces the value by an earlier one. The key keeps its present TTL. */
-export function reverting(seen: Seen, payload: Bytes, expireAtMs: number): Edit {
-  const { key } = seen;
+/** An earlier value of a key. */
+export interface Earlier {
+  readonly payload: Bytes;
+  /** The expiry that the restored key gets, in Unix milliseconds; -1 for none. */
+  readonly expireAtMs: number;
+}
+
+/** Replaces the value by an earlier one. */
+export function reverting(seen: Seen, { payload, expireAtMs }: Earlier): Edit {
+  const { key, type } = seen;
   const expiry = expireAtMs > 0 ? [["PEXPIREAT", key, `${expireAtMs}`]] : [];
   return ofWholeKey(seen, "Restore", {
     done: "Restored",
-    conditions: [is(["PEXPIRETIME", key], expireAtMs)],
+    conditions: [is(["PEXPIRETIME", key], seen.expireAtMs)],
     writes: [["RESTORE", key, "0", payload, "REPLACE"], ...expiry],
-    undo: restoring(seen),
+    survival: ["EXISTS", key],
+    undo: restoring(key, type),
   });
 }
 

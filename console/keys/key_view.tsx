@@ -10,12 +10,13 @@ import { ReplyError, Status } from "../reply.ts";
 import { pipeline, versionsOf } from "../server.ts";
 import { isTenant, refusalsOf, writesTo } from "../session.ts";
 import { useShared } from "../shared.ts";
-import { HashView, ListView, SetView, SortedSetView } from "./collections.tsx";
+import { HashView, SetView, SortedSetView } from "./collections.tsx";
 import { commit, keysVersion, readAgain, unchanged } from "./commit.tsx";
 import { EarlierValues } from "./earlier_values.tsx";
 import { JsonView } from "./json_view.tsx";
-import { deletion, expiring, renaming, reverting, type Seen } from "./key_edits.ts";
+import { deletion, expiring, renaming, type Seen } from "./key_edits.ts";
 import { JSON_TYPE, moduleType } from "./key_types.ts";
+import { ListView } from "./list_view.tsx";
 import { SeriesView } from "./series_view.tsx";
 import { StreamView } from "./stream_view.tsx";
 import { StringView } from "./string_view.tsx";
@@ -46,11 +47,7 @@ interface Facts {
   readonly bytes: number | undefined;
   readonly encoding: string;
   readonly isWritable: boolean;
-  readonly mayCopy: boolean;
 }
-
-/** Larger keys are not copied for Undo. */
-const COPIED_BYTES_MAX = 8 * 1024 * 1024;
 
 const VIEWS: Readonly<Record<string, ComponentType<ViewProps> | undefined>> = {
   string: StringView,
@@ -121,14 +118,7 @@ export function KeyView({ name, db, choose }: KeyViewProps) {
       {exists && !facts.isWritable && (
         <p class="dim">This user may read this key, but not change it.</p>
       )}
-      {showsEarlier && (
-        <EarlierValues
-          name={name}
-          db={db}
-          restore={seen &&
-            ((payload) => commit(reverting(seen, payload, facts?.expireAtMs ?? -1), db))}
-        />
-      )}
+      {showsEarlier && <EarlierValues name={name} db={db} seen={seen} />}
       {facts !== undefined && View !== undefined && (
         <View
           name={name}
@@ -156,9 +146,8 @@ function Summary({ facts: { type, encoding, bytes, ttlMs } }: { readonly facts: 
   );
 }
 
-function seenOf(key: Bytes, { keyVersion, type, bytes, mayCopy }: Facts): Seen {
-  const isSmall = type === "none" || (bytes ?? Infinity) <= COPIED_BYTES_MAX;
-  return { key, type, version: keyVersion, isCopied: mayCopy && isSmall };
+function seenOf(key: Bytes, { keyVersion, type, expireAtMs = -1 }: Facts): Seen {
+  return { key, type, version: keyVersion, expireAtMs };
 }
 
 async function rename(seen: Seen, db: number, choose: KeyViewProps["choose"]): Promise<void> {
@@ -199,22 +188,14 @@ async function expire(seen: Seen, db: number, ttlMs = -1): Promise<void> {
 }
 
 async function remove(seen: Seen, db: number, choose: KeyViewProps["choose"]): Promise<void> {
-  const isSure = seen.isCopied || await askUser({
-    title: `Delete ${shown(seen.key)}?`,
-    text:
-      `This cannot be undone. Undo needs a key of at most ${sizeText(COPIED_BYTES_MAX)}, and the ` +
-      "permission to run MEMORY USAGE, DUMP and RESTORE.",
-    confirm: "Delete",
-    isDangerous: true,
-  });
-  if (!isSure || !await commit(deletion(seen), db)) return;
+  if (!await commit(deletion(seen), db)) return;
   choose(undefined);
   document.getElementById("main")?.focus();
 }
 
 async function factsOf(name: Bytes, db: number, version: number): Promise<Facts> {
   const [keyVersion] = await versionsOf({ kind: "key", names: [name] }, db);
-  const [[type, ttl, expireAt, bytes, encoding], [dump, restore, ...writes]] = await Promise.all([
+  const [[type, ttl, expireAt, bytes, encoding], writes] = await Promise.all([
     pipeline([
       ["TYPE", name],
       ["PTTL", name],
@@ -222,11 +203,11 @@ async function factsOf(name: Bytes, db: number, version: number): Promise<Facts>
       ["MEMORY", "USAGE", name],
       ["OBJECT", "ENCODING", name],
     ], db),
-    refusalsOf([["DUMP", name], ["RESTORE", name, "0", ""], ...writesTo(name)], db),
+    refusalsOf(writesTo(name), db),
   ]);
   if (type instanceof ReplyError) throw type;
   const [ttlMs, expireAtMs, usedBytes] = [ttl, expireAt, bytes].map((reply) =>
-    typeof reply === "number" ? reply : undefined
+    reply === null || reply instanceof ReplyError ? undefined : Number(reply)
   );
   return {
     version,
@@ -237,6 +218,5 @@ async function factsOf(name: Bytes, db: number, version: number): Promise<Facts>
     bytes: usedBytes,
     encoding: typeof encoding === "string" ? encoding : "",
     isWritable: writes.includes(null),
-    mayCopy: dump === null && restore === null && ttlMs !== undefined && expireAtMs !== undefined,
   };
 }

@@ -1,5 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Bytes } from "../bytes.ts";
+import { type Bytes, encode } from "../bytes.ts";
+import { unescaped } from "../escapes.ts";
 import { messageOf } from "../hooks.ts";
 import { Status } from "../reply.ts";
 import { patternOf } from "../restore_command.ts";
@@ -23,12 +24,29 @@ export interface SearchRequest {
   readonly db: number;
   /** Glob patterns for MATCH, which are searched in order. The fast ones come first. */
   readonly patterns: readonly Bytes[];
-  /** A key to look up first. That needs only the permission to read the key, and not to scan. */
-  readonly exact?: Bytes;
+  /** Keys to look up first. That needs only the permission to read them, and not to scan. */
+  readonly exact: readonly Bytes[];
   /** As TYPE returns it; "": all types. */
   readonly type: string;
   /** Incremented when keys have changed. */
   readonly version: number;
+}
+
+/**
+ * What a search text stands for. It may be a name, a part of one, or a pattern, and `\`, `[` and `?`
+ * occur in all of these. Names that begin with the text come first.
+ */
+export function wantedBy(text: string): Pick<SearchRequest, "patterns" | "exact"> {
+  const words = encode(text.trim());
+  if (words === "") return { patterns: ["*"], exact: [] };
+  const literal = patternOf(words);
+  const patterns = [`${literal}*`];
+  if (words.includes("*")) patterns.push(words.split("*").map(patternOf).join("*"));
+  if (/[*?[\\]/.test(words)) patterns.push(words);
+  if (!words.includes("*")) patterns.push(`*${literal}*`);
+  // The page shows a binary name with escapes.
+  const exact = [encode(text), words, unescaped(text) ?? words];
+  return { patterns: [...new Set(patterns)], exact: [...new Set(exact)] };
 }
 
 interface Found {
@@ -79,8 +97,8 @@ export function useSearch(request: SearchRequest | undefined, delayMs = 0): Sear
       show({ ...last, isLooking: false, error: messageOf(error) });
     }
   };
-  const { db, patterns = [], type, version } = request ?? {};
-  const wanted = patterns.join("\n");
+  const { db, patterns = [], exact, type, version } = request ?? {};
+  const wanted = JSON.stringify([patterns, exact]);
   useEffect(() => setFound(NOTHING), [db, wanted, type]);
   useEffect(() => {
     if (request === undefined) return;
@@ -113,11 +131,11 @@ async function lookFor(
   const types = type === "" ? [] : ["TYPE", type];
   const known = new Set(from.keys);
   let found = from;
-  if (exact !== undefined && from.step === 0 && from.cursor === "0") {
-    if (await run(["EXISTS", exact], db) === 1) {
-      known.add(exact);
-      show(found = { ...found, keys: [exact] });
+  if (from.step === 0 && from.cursor === "0") {
+    for (const [key, itsType] of await typesOf(exact, db)) {
+      if (type === "" || type === itsType) known.add(key);
     }
+    if (known.size > 0) show(found = { ...found, keys: [...known] });
   }
   let shownMs = performance.now();
   while (found.step < patterns.length && known.size - from.keys.length < KEYS_AT_ONCE) {

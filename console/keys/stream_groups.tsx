@@ -4,9 +4,9 @@ import { count, counted, duration } from "../format.ts";
 import { useRead } from "../hooks.ts";
 import { ActionsHeading, Pending } from "../parts.tsx";
 import { fieldsOf, type Reply } from "../reply.ts";
-import { run, runAll } from "../server.ts";
+import { type Argv, run, runAll } from "../server.ts";
 import { commit, notify, readAgain } from "./commit.tsx";
-import { type Condition, is } from "./edit.ts";
+import { type Condition, is, isNot } from "./edit.ts";
 import type { ViewProps } from "./key_view.tsx";
 
 const PENDING_SHOWN = 20;
@@ -42,19 +42,18 @@ export function Groups({ name, db, version }: ViewProps) {
 
 function GroupView({ group }: { readonly group: Group }) {
   const { name, consumers, pending, lag, oldest } = group;
-  const forAll = (consumer: Bytes, action: Action) =>
-    reporting("Nothing was written", async () => {
-      const read = ["XPENDING", group.key, name, "-", "+", `${BATCH}`, consumer];
-      const entries = await run(read, group.db) as PendingEntry[];
-      if (entries.length > 0) return await action(group, entries);
-      notify(`${shown(consumer)} has no pending entries any more`);
-      readAgain();
-    });
+  const forAll = async (consumer: Bytes, action: Action) => {
+    const read = ["XPENDING", group.key, name, "-", "+", `${BATCH}`, consumer];
+    const entries = await run(read, group.db) as PendingEntry[];
+    if (entries.length > 0) return await action(group, entries);
+    notify(`${shown(consumer)} has no pending entries any more`);
+    readAgain();
+  };
   const button = (label: string, act: () => Promise<void>) => (
     <button
       type="button"
       class="quiet writes"
-      onClick={({ detail }) => detail < 2 && void act()}
+      onClick={({ detail }) => detail < 2 && void reporting("Nothing was written", act)}
     >
       {label}
     </button>
@@ -124,7 +123,8 @@ function GroupView({ group }: { readonly group: Group }) {
   );
 }
 
-const CONFLICT = "An entry has been acknowledged, claimed or delivered again since it was read.";
+const CONFLICT =
+  "An entry was acknowledged, claimed, delivered again or trimmed since it was read.";
 
 /** The conditions that the entries still belong to their consumer, and were not redelivered. */
 function stillPending({ key, name }: Group, entries: readonly PendingEntry[]): Condition[] {
@@ -135,6 +135,19 @@ function stillPending({ key, name }: Group, entries: readonly PendingEntry[]): C
       path: [0, 3],
     };
   });
+}
+
+function entryRead({ key }: Group, [id]: PendingEntry): Argv {
+  return ["XRANGE", key, id, id];
+}
+
+/** The conditions that the stream still has the entries. A trimmed entry remains pending. */
+function stillStored(group: Group, entries: readonly PendingEntry[]): Condition[] {
+  return entries.map((entry) => isNot(entryRead(group, entry), []));
+}
+
+function isEmpty(reply: Reply): boolean {
+  return Array.isArray(reply) && reply.length === 0;
 }
 
 function entriesText(entries: readonly PendingEntry[]): string {
@@ -167,8 +180,12 @@ async function acknowledge(group: Group, entries: readonly PendingEntry[]): Prom
     writes: [["XACK", key, name, ...entries.map(([id]) => id)]],
     undo: {
       guards: entries.map(([id]) => ["XPENDING", key, name, id, id, "1"]),
-      writes: () =>
-        entries.map(([id, consumer, idleMs, deliveries]) => [
+      // XCLAIM cannot make an entry pending that was trimmed or deleted.
+      saves: entries.map((entry) => entryRead(group, entry)),
+      conditions: stillStored(group, entries),
+      conflict: "An entry is pending again, or was trimmed or deleted from the stream.",
+      writes: ({ saved }) =>
+        saved.some(isEmpty) ? [] : entries.map(([id, consumer, idleMs, deliveries]) => [
           ...["XCLAIM", key, name, consumer, "0", id],
           ...["IDLE", `${idleMs}`, "RETRYCOUNT", `${deliveries}`, "FORCE", "JUSTID"],
         ]),
@@ -176,14 +193,23 @@ async function acknowledge(group: Group, entries: readonly PendingEntry[]): Prom
   }, db);
 }
 
-async function claim(group: Group, entries: readonly PendingEntry[]): Promise<void> {
+/** Claims those of the pending entries that the stream still has. */
+async function claim(group: Group, pending: readonly PendingEntry[]): Promise<void> {
   const { key, db, name, consumers } = group;
+  const stored = await runAll(pending.map((entry) => entryRead(group, entry)), db);
+  const entries = pending.filter((_, i) => !isEmpty(stored[i]));
+  const trimmed = pending.filter((_, i) => isEmpty(stored[i]));
+  const remark = trimmed.length === 0 ? "" : `The stream no longer has ${entriesText(trimmed)}. ` +
+    "A trimmed or deleted entry can only be acknowledged. ";
+  if (entries.length === 0) {
+    return void await askUser({ title: "Nothing was written", text: remark });
+  }
   const [active] = consumers.filter((each) => each.name !== entries[0][1])
     .sort((a, b) => a.idleMs - b.idleMs);
   const answer = await askUser({
     title: `Claim ${entriesText(entries)}`,
-    text: `${idleText(entries)} The new owner receives claimed entries when it reads its pending ` +
-      "entries (XREADGROUP with the ID 0).",
+    text: `${remark}${idleText(entries)} The new owner receives claimed entries when it reads ` +
+      "its pending entries (XREADGROUP with the ID 0).",
     confirm: "Claim",
     fields: [{ name: "owner", label: "New owner", value: active?.name, isBytes: true }],
   });
@@ -191,7 +217,7 @@ async function claim(group: Group, entries: readonly PendingEntry[]): Promise<vo
   await commit({
     key,
     done: `Claimed ${entriesText(entries)} of`,
-    conditions: stillPending(group, entries),
+    conditions: [...stillPending(group, entries), ...stillStored(group, entries)],
     conflict: CONFLICT,
     writes: [["XCLAIM", key, name, answer.owner, "0", ...entries.map(([id]) => id), "JUSTID"]],
   }, db);

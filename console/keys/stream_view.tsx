@@ -2,11 +2,12 @@ import { useState } from "preact/hooks";
 import { type Bytes, shortened } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
 import { count, dateAndTime } from "../format.ts";
-import { ActionsHeading, Pending, ShowMore } from "../parts.tsx";
-import { runAll } from "../server.ts";
+import { ActionsHeading, Pending } from "../parts.tsx";
+import { run, runAll } from "../server.ts";
 import { commit } from "./commit.tsx";
 import { is } from "./edit.ts";
 import type { ViewProps } from "./key_view.tsx";
+import { Pager } from "./pager.tsx";
 import { Groups } from "./stream_groups.tsx";
 import { useContent } from "./use_content.ts";
 
@@ -14,17 +15,48 @@ const PAGE = 50;
 
 type Entry = readonly [id: Bytes, fields: readonly Bytes[]];
 
+/** A page has the entries from an ID on, towards the older or the newer ones. */
+interface Start {
+  readonly id: Bytes;
+  readonly towards: "older" | "newer";
+}
+
+const NEWEST: Start = { id: "+", towards: "older" };
+const OLDEST: Start = { id: "-", towards: "newer" };
+
+/** Reads a page, newest first. Past an end of the stream, it reads the page at that end. */
+async function readPage(key: Bytes, db: number, { id, towards }: Start): Promise<Entry[]> {
+  const [command, end] = towards === "older" ? ["XREVRANGE", "-"] : ["XRANGE", "+"];
+  const entries = await run([command, key, id, end, "COUNT", `${PAGE}`], db) as Entry[];
+  if (towards === "older") {
+    return entries.length > 0 ? entries : readPage(key, db, OLDEST);
+  }
+  return entries.length === PAGE || id === "-" ? entries.reverse() : readPage(key, db, NEWEST);
+}
+
 /** A stream: its consumer groups, and its entries, newest first. */
 export function StreamView(props: ViewProps) {
   const { name: key, db } = props;
-  const [limit, setLimit] = useState(PAGE);
+  const [start, setStart] = useState(NEWEST);
   const { value, error } = useContent(props, async () => {
-    const reads = [["XLEN", key], ["XREVRANGE", key, "+", "-", "COUNT", `${limit}`]];
-    const [total, entries] = await runAll(reads, db) as [number, Entry[]];
-    return { total, entries };
-  }, [limit]);
-  if (value === undefined || error !== "") return <Pending error={error} />;
-  const { total, entries } = value;
+    const entries = await readPage(key, db, start);
+    const [total, newest, oldest] = await runAll([
+      ["XLEN", key],
+      ["XREVRANGE", key, "+", "-", "COUNT", "1"],
+      ["XRANGE", key, "-", "+", "COUNT", "1"],
+    ], db) as [number, Entry[], Entry[]];
+    const hasNewer = entries.length > 0 && entries[0][0] !== newest[0]?.[0];
+    const hasOlder = entries.length > 0 && entries.at(-1)![0] !== oldest[0]?.[0];
+    return { total, entries, hasNewer, hasOlder };
+  }, [start]);
+  if (value === undefined) return <Pending error={error} />;
+  const { total, entries, hasNewer, hasOlder } = value;
+  const to = (next: Start, isPossible: boolean) => isPossible ? () => setStart(next) : undefined;
+  const jump = (text: string) => {
+    const id = /^\d{1,19}(-\d{1,19})?$/.test(text) ? text : Date.parse(text);
+    if (Number.isNaN(id)) return "Enter an ID, or a time such as 2027-01-31 14:00.";
+    setStart({ id: `${id}`, towards: "older" });
+  };
   return (
     <>
       <Groups {...props} />
@@ -33,6 +65,15 @@ export function StreamView(props: ViewProps) {
         <span class="dim">{`${count(entries.length)} of ${count(total)}, newest first`}</span>
         <button type="button" class="quiet writes" onClick={() => void add(key, db)}>Add</button>
       </div>
+      {error !== "" && <Pending error={error} />}
+      <Pager
+        toFirst={to(NEWEST, hasNewer)}
+        toPrevious={to({ id: `(${entries[0]?.[0]}`, towards: "newer" }, hasNewer)}
+        toNext={to({ id: `(${entries.at(-1)?.[0]}`, towards: "older" }, hasOlder)}
+        toLast={to(OLDEST, hasOlder)}
+        label="Go to ID or time"
+        jump={jump}
+      />
       <div class="scroll">
         <table class="stack">
           <thead>
@@ -67,7 +108,6 @@ export function StreamView(props: ViewProps) {
           </tbody>
         </table>
       </div>
-      {entries.length < total && <ShowMore onClick={() => setLimit(2 * limit)} />}
     </>
   );
 }

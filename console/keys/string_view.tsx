@@ -1,4 +1,4 @@
-import { useMemo, useState } from "preact/hooks";
+import { useMemo, useRef, useState } from "preact/hooks";
 import { arrayOf, type Bytes, bytesOf, shown, textOf } from "../bytes.ts";
 import { sizeText } from "../../src/base/size_text.ts";
 import { count } from "../format.ts";
@@ -20,6 +20,12 @@ const HEX_BYTES_SHOWN = 16 * 1024;
 
 type Form = "Text" | "JSON" | "Hex" | "Bits" | "Gzip" | "MessagePack" | "HyperLogLog";
 
+/** Unsaved bytes, with the stored value that they would replace. */
+interface Draft {
+  readonly of: Bytes;
+  readonly bytes: Bytes;
+}
+
 /** A string: editable text, or its bytes decoded in one of several formats. */
 export function StringView(props: ViewProps) {
   const { name, db, isWritable } = props;
@@ -32,18 +38,32 @@ export function StringView(props: ViewProps) {
   const { length = 0, value = "", seen = [] } = content.value ?? {};
   const forms = useMemo(() => formsOf(value), [value]);
   const [chosen, setChosen] = useState<Form>();
+  /** The latest input, and the input when the format was last changed, which all formats show. */
+  const typed = useRef<Draft>(undefined);
+  const [carried, setCarried] = useState<Draft>();
   if (content.value === undefined || content.error !== "") return <Pending error={content.error} />;
   const form = chosen !== undefined && forms.includes(chosen) ? chosen : forms[0];
+  const current = carried?.of === value ? carried.bytes : value;
   // JSON of one line is indented for editing, and saved as one line again.
-  const isIndented = form === "JSON" && !value.trimEnd().includes("\n");
-  const editable = isIndented ? indented(value) : value;
+  const isIndented = (text: Bytes) =>
+    form === "JSON" && !value.trimEnd().includes("\n") && isJson(text);
+  const editable = isIndented(current) ? indented(current) : current;
+  const stored = (draft: Bytes) => {
+    if (draft === editable) return current;
+    return isIndented(draft) ? compact(draft) + value.slice(value.trimEnd().length) : draft;
+  };
+  const choose = (next: Form) => {
+    if (typed.current?.of === value) setCarried({ of: value, bytes: stored(typed.current.bytes) });
+    typed.current = undefined;
+    setChosen(next);
+  };
   const save = async (draft: Bytes) => {
-    const next = isIndented ? compact(draft) + value.slice(value.trimEnd().length) : draft;
-    if (draft === editable || next === value) {
+    const next = stored(draft);
+    if (next === value) {
       unchanged(name);
       return true;
     }
-    return await commit({
+    const isSaved = await commit({
       key: name,
       done: "Changed",
       conditions: [is(["TYPE", name], "string"), ...seen],
@@ -54,15 +74,21 @@ export function StringView(props: ViewProps) {
         writes: () => [["SET", name, value, "KEEPTTL"]],
       },
     }, db);
+    if (isSaved) {
+      typed.current = undefined;
+      setCarried(undefined);
+    }
+    return isSaved;
   };
   const isWhole = length <= SHOWN_BYTES;
+  const isEdited = isWhole && (form === "Text" || form === "JSON");
   return (
     <>
       <Choice
         label="Shown as"
         options={forms.map((each) => [each, each] as const)}
         value={form}
-        onChange={setChosen}
+        onChange={choose}
       />
       {!isWhole && (
         <p class="dim">
@@ -71,17 +97,19 @@ export function StringView(props: ViewProps) {
           }. A value this long is read-only.`}
         </p>
       )}
-      {isWhole && (form === "Text" || form === "JSON")
-        ? (
-          <ValueEditor
-            label="Value"
-            value={editable}
-            isJson={form === "JSON"}
-            isWritable={isWritable}
-            save={save}
-          />
-        )
-        : <Decoded key={form} value={value} form={form} name={name} db={db} />}
+      {isWhole && (
+        <ValueEditor
+          label="Value"
+          value={editable}
+          isJson={form === "JSON"}
+          isWritable={isWritable}
+          isHidden={!isEdited}
+          onDraft={(bytes) => typed.current = { of: value, bytes }}
+          save={save}
+        />
+      )}
+      {current !== value && <p class="dim">This includes changes that are not saved.</p>}
+      {!isEdited && <Decoded key={form} value={current} form={form} name={name} db={db} />}
     </>
   );
 }
@@ -102,11 +130,16 @@ function formsOf(value: Bytes): Form[] {
   if (value.startsWith("HYLL") && value.slice(5, 8) === "\0\0\0") return ["HyperLogLog", "Hex"];
   const text = textOf(value);
   if (text !== undefined) {
-    const isJson = /^\s*[{[]/.test(text) && jsonProblem(text) === undefined;
-    return isJson ? ["JSON", "Text", "Hex"] : ["Text", "Hex", "Bits"];
+    return /^\s*[{[]/.test(text) && isJson(value)
+      ? ["JSON", "Text", "Hex"]
+      : ["Text", "Hex", "Bits"];
   }
   if (value.startsWith("\x1f\x8b")) return ["Gzip", "Hex", "Text"];
   return isMessagePack(value) ? ["MessagePack", "Hex", "Text", "Bits"] : ["Hex", "Text", "Bits"];
+}
+
+function isJson(value: Bytes): boolean {
+  return jsonProblem(textOf(value) ?? "") === undefined;
 }
 
 function isMessagePack(value: Bytes): boolean {
@@ -125,7 +158,7 @@ async function describe({ value, form, name, db }: DecodedProps): Promise<string
       return `Count: about ${count(Number(await run(["PFCOUNT", name], db)))} distinct elements`;
     case "Gzip": {
       const bytes = await gunzip(value);
-      return shown(jsonProblem(textOf(bytes) ?? "") === undefined ? indented(bytes) : bytes);
+      return shown(isJson(bytes) ? indented(bytes) : bytes);
     }
     case "MessagePack":
       return JSON.stringify(decodeMessagePack(arrayOf(value)), null, 2);

@@ -8,12 +8,15 @@ interface ValueEditorProps {
   readonly value: Bytes;
   readonly isJson: boolean;
   readonly isWritable: boolean;
+  readonly isHidden?: boolean;
+  readonly onDraft?: (draft: Bytes) => void;
   /** Resolves to false if the draft was not written. */
   readonly save: (draft: Bytes) => Promise<boolean>;
 }
 
 /** Edits a whole value. A draft that was rejected because of a conflict can be restored. */
-export function ValueEditor({ label, value, isJson, isWritable, save }: ValueEditorProps) {
+export function ValueEditor(props: ValueEditorProps) {
+  const { label, value, isJson, isWritable, isHidden, onDraft, save } = props;
   const [problem, setProblem] = useState<string>();
   const [rejected, setRejected] = useState<Bytes>();
   /** A draft that is put back in place of the value. */
@@ -34,16 +37,20 @@ export function ValueEditor({ label, value, isJson, isWritable, save }: ValueEdi
   const resume = (draft: Bytes) => {
     setResumed({ of: value, draft });
     setRejected(undefined);
+    onDraft?.(draft);
   };
   return (
-    <form onSubmit={submit}>
+    <form onSubmit={submit} style={isHidden ? { display: "none" } : undefined}>
       <BytesField
         key={initial}
         label={label}
         initial={initial}
         rows={Math.min(24, Math.max(8, initial.split("\n", 24).length + 1))}
         isReadOnly={!isWritable}
-        onChange={(draft) => typed.current.draft = draft}
+        onChange={(draft) => {
+          typed.current.draft = draft;
+          onDraft?.(draft);
+        }}
       />
       {problem !== undefined && <p class="error" role="alert">{problem}</p>}
       <div class="row writes">

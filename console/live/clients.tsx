@@ -20,7 +20,9 @@ export function Clients() {
       isDangerous: true,
     });
     if (answer === undefined) return;
-    await reporting("Not disconnected", () => run(["CLIENT", "KILL", "ID", id]));
+    await reporting("Not disconnected", async () => {
+      if (await run(["CLIENT", "KILL", "ID", id]) === 0) throw new Error("The client has left.");
+    });
     again();
   };
   if (value === undefined) return <Pending error={error} />;

@@ -126,9 +126,6 @@ function Entries() {
     .flatMap(([node, reply]) =>
       Array.isArray(reply) ? (reply as Entry[]).map((entry) => ({ node, entry })) : []
     )
-    .filter(({ entry: [, , , argv, client] }) =>
-      client !== "" || !OF_THE_CONSOLE.test(argv.join(" "))
-    )
     .sort((a, b) => b.entry[1] - a.entry[1]);
   const rows = all.filter(({ entry }) => entry[1] > Date.now() / 1000 - span);
   return (

@@ -15,6 +15,7 @@ import {
   explained,
   type Search,
   useSearch,
+  wantedBy,
   WHOLE_MAX,
 } from "../keys/search.ts";
 import { KnownLevel, StoredLevel } from "../keys/tree.tsx";
@@ -141,7 +142,7 @@ function Keys(
   const total = contents?.total;
   const isStored = isAll && total !== undefined && total > WHOLE_MAX;
   const search = useSearch(
-    contents === undefined || isStored ? undefined : { db, ...wantedBy(words), type, version },
+    contents === undefined || isStored ? undefined : { db, ...wantedBy(pattern), type, version },
     isAll ? 0 : 250,
   );
   return (
@@ -171,7 +172,7 @@ function Keys(
         ? <p class="dim" role="status">{count(total)} keys</p>
         : <Progress search={search} total={total} isAll={isAll} />}
       {search.error !== "" && <p class="error" role="alert">{explained(search.error)}</p>}
-      {search.isWhole && search.keys.length === 0 && wantedBy(words).exact !== undefined && (
+      {search.isWhole && search.keys.length === 0 && words !== "" && !words.includes("*") && (
         <p>
           Was a key of this name deleted?{" "}
           <button type="button" class="link" onClick={() => choose(words)}>
@@ -235,13 +236,6 @@ function Progress(
       <button type="button" class="quiet" onClick={stop}>Stop</button>
     </div>
   );
-}
-
-/** The patterns for the user's search text. Names that begin with the text come first. */
-function wantedBy(words: Bytes): { readonly patterns: readonly Bytes[]; readonly exact?: Bytes } {
-  if (words === "") return { patterns: ["*"] };
-  if (/[*?[\\]/.test(words)) return { patterns: [words] };
-  return { patterns: [`${words}*`, `*${words}*`], exact: words };
 }
 
 function nameOf(db: number, contents: Contents | undefined): string {

@@ -1,12 +1,12 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { type Bytes, encode, shown } from "../bytes.ts";
+import { type Bytes, encode, shortened } from "../bytes.ts";
 import { type CommandHelp, loadCommands } from "../commands.ts";
 import { askUser } from "../dialogs.tsx";
 import { duration } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { type Reply, ReplyError, Status } from "../reply.ts";
 import { hasSecret, riskOf } from "../risks.ts";
-import { pipeline, transaction } from "../server.ts";
+import { runTyped } from "../server.ts";
 import { databaseCount, databases } from "../session.ts";
 import { splitLine } from "../split_line.ts";
 
@@ -118,7 +118,7 @@ async function runLine(
       return { reply: new Status("OK"), db, queued: undefined };
     }
     if (queued !== undefined && name === "exec") {
-      const reply = await transaction(queued, db);
+      const reply = await runTyped(queued, db, /* isAtomic */ true);
       return { reply, db, queued: undefined };
     }
     if (queued !== undefined) {
@@ -130,8 +130,7 @@ async function runLine(
       if (!isThere) return same(new ReplyError("ERR DB index is out of range"));
       return { reply: new Status("OK"), db: Number(argv[1]), queued };
     }
-    const [reply] = await pipeline([argv], db);
-    return same(reply);
+    return same(await runTyped([argv], db, /* isAtomic */ false));
   } catch (error) {
     return same(new ReplyError(messageOf(error)));
   }
@@ -277,6 +276,7 @@ const PAIRS =
 
 function Pairs({ flat }: { readonly flat: readonly Reply[] }) {
   const rows = flat.slice(0, 2 * ITEMS_MAX).filter((_, i) => i % 2 === 0);
+  const omitted = Math.ceil(flat.length / 2) - rows.length;
   return (
     <table class="pairs">
       <tbody>
@@ -290,19 +290,27 @@ function Pairs({ flat }: { readonly flat: readonly Reply[] }) {
             </td>
           </tr>
         ))}
+        {omitted > 0 && (
+          <tr>
+            <td class="dim" colSpan={2}>{omitted} more</td>
+          </tr>
+        )}
       </tbody>
     </table>
   );
 }
 
 const ITEMS_MAX = 1000;
+const SHOWN_BYTES_MAX = 100_000;
 
 /** A reply as redis-cli shows it, in colours. */
 export function ReplyView({ reply }: { readonly reply: Reply }) {
   if (reply === null) return <p class="reply nil">(nil)</p>;
-  if (typeof reply === "number") return <p class="reply number">(integer) {reply}</p>;
+  if (typeof reply === "number" || typeof reply === "bigint") {
+    return <p class="reply number">(integer) {String(reply)}</p>;
+  }
   if (typeof reply === "string") {
-    return <pre class="reply value">{shown(reply.slice(0, 100_000)) || '""'}</pre>;
+    return <pre class="reply value">{shortened(reply, SHOWN_BYTES_MAX) || '""'}</pre>;
   }
   if (reply instanceof Status) return <p class="reply status">{reply.text}</p>;
   if (reply instanceof ReplyError) return <p class="reply error">{reply.message}</p>;

@@ -4,6 +4,7 @@ import type { ConfigParameter } from "../../src/commands/config/types.ts";
 import { type Bytes, encode, shown, textOf } from "../bytes.ts";
 import { askUser, reporting } from "../dialogs.tsx";
 import { sizeText } from "../../src/base/size_text.ts";
+import { withPlainNumbers } from "../format.ts";
 import { usePolled } from "../hooks.ts";
 import { notify } from "../keys/commit.tsx";
 import { ActionsHeading, Pending, PendingPage } from "../parts.tsx";
@@ -164,6 +165,10 @@ async function change(parameter: ConfigParameter, { config, versions }: Seen): P
   const { name, type } = parameter;
   const old = config.get(name)!;
   const isSecret = SECRETS.includes(name);
+  const parse = (text: string) => {
+    const parsed = type.parse(encode(text), old);
+    return "error" in parsed ? type.parse(encode(withPlainNumbers(text)), old) : parsed;
+  };
   const answer = await askUser({
     title: name,
     text: `${noteOn(parameter)} Default: ${parameter.value || "empty"}.`,
@@ -176,12 +181,12 @@ async function change(parameter: ConfigParameter, { config, versions }: Seen): P
       isOptional: isSecret || parameter.value === "",
     }],
     check: ({ value }) => {
-      const parsed = type.parse(encode(value), old);
+      const parsed = parse(value);
       return "error" in parsed ? parsed.error : undefined;
     },
   });
   if (answer === undefined) return;
-  const { value } = type.parse(encode(answer.value), old) as { readonly value: Bytes };
+  const { value } = parse(answer.value) as { readonly value: Bytes };
   if (value === old) return notify(`No changes to ${name}`);
   const text = await warningFor(parameter, new Map([...config, [name, value]]));
   const title = `Set ${name} to ${shownValue(name, value)}?`;

@@ -1,10 +1,11 @@
 import type { JSX } from "preact";
-import { countSlots, formatRanges } from "../../src/base/slots.ts";
+import { countSlots, formatRanges, type SlotRange } from "../../src/base/slots.ts";
 import {
   type ShardsStatus,
   type ShardStatus,
-  shortShardId,
+  wholeTenantNames,
 } from "../../src/commands/shards_view.ts";
+import { blockOfSlot, isSpreadBlock, shortShardId } from "../../src/base/placement.ts";
 import { consoleOf, useCluster } from "../cluster_status.ts";
 import { sizeText } from "../../src/base/size_text.ts";
 import { count, counted } from "../format.ts";
@@ -15,8 +16,9 @@ import { askJson } from "../server.ts";
 
 const EVERY_MS = 2000;
 const RANGES_MAX = 4;
+const NAMES_MAX = 4;
 
-/** All shards with their slots, and the moves between them. */
+/** All shards with their tenants and slots, and the moves between them. */
 export function Shards(): JSX.Element {
   const { value, error } = usePolled(
     (signal) => askJson<ShardsStatus>("/shards", signal),
@@ -34,19 +36,20 @@ export function Shards(): JSX.Element {
             <th>Health</th>
             <th>Leader</th>
             <th class="number">Nodes up</th>
+            <th>Tenants</th>
             <th>Slots</th>
             <th class="number">Keys</th>
             <th class="number">Data</th>
           </tr>
         </thead>
         <tbody>
-          {shards.map((shard) => <Row key={shard.id} shard={shard} isOwn={shard.id === self} />)}
+          {shards.map((shard) => <Row key={shard.id} shard={shard} all={value} />)}
         </tbody>
       </table>
       {shards.flatMap(({ moves = [] }) => moves).map((move) => (
         <p key={move.name} role="status">
           <span class="pill warn">{move.phase}</span>
-          {` Moving ${counted(countSlots(move.slots), "slot")} from ${shortShardId(move.source)}`}
+          {` Moving ${movedText(value, move.slots)} from ${shortShardId(move.source)}`}
           {` to ${shortShardId(move.target)}: ${counted(move.sentKeys, "key")} sent`}
           {` (${sizeText(move.sentBytes)}). ${move.message}`}
         </p>
@@ -59,10 +62,24 @@ export function Shards(): JSX.Element {
   );
 }
 
+function movedText(all: ShardsStatus, slots: readonly SlotRange[]): string {
+  if (isSpreadBlock(all.placement, blockOfSlot(slots[0][0]))) {
+    return counted(countSlots(slots), "slot");
+  }
+  return namesText(wholeTenantNames(all, slots)) || "the slots of future tenants";
+}
+
+function namesText(names: readonly string[]): string {
+  return names.slice(0, NAMES_MAX).join(", ") +
+    (names.length > NAMES_MAX ? ` and ${count(names.length - NAMES_MAX)} more` : "");
+}
+
 function Row(
-  { shard, isOwn }: { readonly shard: ShardStatus; readonly isOwn: boolean },
+  { shard, all }: { readonly shard: ShardStatus; readonly all: ShardsStatus },
 ): JSX.Element {
-  const { id, slots, status, keys, bytes, error } = shard;
+  const { id, slots, allSlots = slots, status, keys, bytes, error } = shard;
+  const isOwn = id === all.self;
+  const tenants = wholeTenantNames(all, allSlots);
   const leader = status?.members.find(({ isLeader }) => isLeader);
   const up = status?.members.filter(({ isConnected }) => isConnected).length ?? "?";
   const ranges = formatRanges(slots.slice(0, RANGES_MAX)) + (slots.length > RANGES_MAX ? " …" : "");
@@ -83,6 +100,7 @@ function Row(
         {leader === undefined ? "–" : <a href={consoleOf(leader)}>{leader.address}</a>}
       </td>
       <td data-label="Nodes up" class="number">{`${up} of ${shard.members.length}`}</td>
+      <td data-label="Tenants" title={tenants.join(", ")}>{namesText(tenants) || "–"}</td>
       <td data-label="Slots" title={formatRanges(slots)}>
         <span>
           {count(countSlots(slots))} {ranges !== "" && <span class="dim">({ranges})</span>}

@@ -11,7 +11,7 @@ import { Fact, Pending, PendingPage } from "../parts.tsx";
 import { pipeline, run } from "../server.ts";
 import { databases as allowedDatabases, isTenant } from "../session.ts";
 import { measure, type Measured } from "../storage/measure.ts";
-import { type Group, partsOf, type SizedKey } from "../storage/usage.ts";
+import { type Group, partsOf, searchTextOf, type SizedKey } from "../storage/usage.ts";
 import { ShardNote } from "./shards.tsx";
 
 const ROWS = 15;
@@ -133,6 +133,8 @@ function Sizes(
       ? `Measured so far: ${count(done)} of ${count(planned)} keys.`
       : isSample
       ? ""
+      : forbidden > 0
+      ? `${count(done - forbidden)} of ${counted(done, "key")} measured.`
       : `All ${counted(done, "key")} measured.`,
   ].join(" ");
   return (
@@ -159,7 +161,7 @@ function Sizes(
       {usage.largest.length > 0 && (
         <Largest
           keys={usage.largest}
-          isWhole={isFinished && !isSample}
+          isWhole={isFinished && !isSample && forbidden === 0}
           showsDb={databases.size > 1}
         />
       )}
@@ -218,7 +220,7 @@ function Breakdown(
                   </button>
                 )
                 : (
-                  <a href={`#/data/${part.db}?find=${encodeURIComponent(nameOf(part))}`}>
+                  <a href={`#/data/${part.db}?find=${encodeURIComponent(searchTextOf(part))}`}>
                     {nameOf(part)}
                   </a>
                 )}

@@ -50,9 +50,11 @@ export function Tenants(): JSX.Element {
         <h1>Tenants</h1>
         {may("addTenant") && button("New tenant", add, "")}
       </header>
-      <ShardNote>Keys and sizes are the sums of all shards. Limits apply to each shard.</ShardNote>
+      <ShardNote>The limits of a spread tenant apply to each shard.</ShardNote>
       {tenants[0]?.["missing-shards"] && (
-        <p class="card">The sums lack the shards that are down: {tenants[0]["missing-shards"]}.</p>
+        <p class="card">
+          Keys and sizes leave out the shards that are down: {tenants[0]["missing-shards"]}.
+        </p>
       )}
       {error !== "" && <Pending error={error} />}
       {tenants.length === 0 && (
@@ -76,6 +78,7 @@ export function Tenants(): JSX.Element {
             <thead>
               <tr>
                 <th>Tenant</th>
+                {tenants[0].shard !== undefined && <th>Shard</th>}
                 <th class="number">Keys</th>
                 <th class="number">Size</th>
                 <th class="number">Connections</th>
@@ -125,6 +128,7 @@ function Cells({ tenant }: { readonly tenant: TenantReport }): JSX.Element {
           )}
         </span>
       </td>
+      {tenant.shard !== undefined && <td data-label="Shard">{tenant.shard}</td>}
       <td data-label="Keys" class="number">{count(tenant.keys)}</td>
       <td data-label="Size" class="number">
         {used === total || maxmemory === 0

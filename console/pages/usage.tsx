@@ -21,6 +21,7 @@ export function Usage(): JSX.Element {
       <section class="card" aria-label="Data">
         <h2>Data</h2>
         <dl class="facts">
+          {tenant.shard !== undefined && <Fact name="Shard">{tenant.shard}</Fact>}
           <Fact name="Keys">{count(tenant.keys)}</Fact>
           <Fact name="Size">{sizeText(tenant["used-memory"])}</Fact>
           {tenant.maxmemory > 0 && (
@@ -40,7 +41,7 @@ export function Usage(): JSX.Element {
         </dl>
       </section>
       <section class="card" aria-label="Limits">
-        <h2>{largest === undefined ? "Limits" : "Limits on each shard"}</h2>
+        <h2>{tenant.shard === "spread" ? "Limits on each shard" : "Limits"}</h2>
         <dl class="facts">
           <Fact name="Size">{limit(tenant.maxmemory, sizeText)}</Fact>
           <Fact name="Eviction policy">{tenant["maxmemory-policy"]}</Fact>

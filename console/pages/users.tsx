@@ -1,6 +1,7 @@
 import { type Bytes, encode, randomName, shown } from "../bytes.ts";
-import { askUser, reporting } from "../dialogs.tsx";
+import { askUser, reporting, type Values } from "../dialogs.tsx";
 import { usePolled } from "../hooks.ts";
+import { keyRules, patternProblem } from "../key_patterns.ts";
 import { notify } from "../keys/commit.tsx";
 import { ActionsHeading, Copyable, Pending, PendingPage } from "../parts.tsx";
 import { fieldsOf, type Reply } from "../reply.ts";
@@ -163,7 +164,7 @@ async function create(users: readonly User[]): Promise<void> {
     fields: [
       { name: "name", label: "Name" },
       { name: "role", label: "Permissions", options: Object.keys(ROLES) },
-      { name: "keys", label: "Key patterns, separated by spaces", value: "*" },
+      { name: "keys", label: "Key patterns, separated by spaces or commas", value: "*" },
       {
         name: "databases",
         label: "Databases, separated by commas",
@@ -171,21 +172,27 @@ async function create(users: readonly User[]): Promise<void> {
         isOptional: true,
       },
     ],
-    check: ({ name, databases }) =>
-      /\s/.test(name)
-        ? "A name cannot contain spaces."
-        : users.some((user) => user.name === encode(name))
-        ? "A user of this name exists."
-        : /^(\d+(,\d+)*)?$/.test(databases.replaceAll(" ", ""))
-        ? undefined
-        : "Enter database numbers such as 1,2, or nothing for all.",
+    check: (values) => newUserProblem(values, users),
   });
   if (answer === undefined) return;
   const name = encode(answer.name);
-  const keys = answer.keys.split(" ").filter(Boolean).map((pattern) => `~${encode(pattern)}`);
+  const keys = keyRules(answer.keys).map(encode);
   const numbers = answer.databases.replaceAll(" ", "");
   const databases = numbers === "" ? [] : [`db=${numbers}`];
   await setPassword(name, 0, ["on", ...keys, ...databases, ...ROLES[answer.role]]);
+}
+
+function newUserProblem(
+  { name, keys, databases }: Values,
+  users: readonly User[],
+): string | undefined {
+  if (/\s/.test(name)) return "A name cannot contain spaces.";
+  if (users.some((user) => user.name === encode(name))) return "A user of this name exists.";
+  if (!/^\s*(\d+\s*(,\s*\d+\s*)*)?$/.test(databases)) {
+    return "Enter database numbers such as 1,2, or nothing for all.";
+  }
+  const rules = keyRules(keys);
+  return rules.length === 0 ? "Enter a key pattern, or * for all keys." : patternProblem(rules);
 }
 
 async function renew(user: User): Promise<void> {
@@ -224,7 +231,10 @@ async function addRules(user: User): Promise<void> {
       }`,
     confirm: "Apply",
     fields: [{ name: "rules", label: "Rules" }],
-    check: ({ rules }) => splitLine(encode(rules)) ? undefined : "A quote is not closed.",
+    check: ({ rules }) => {
+      const argv = splitLine(encode(rules));
+      return argv === undefined ? "A quote is not closed." : patternProblem(argv);
+    },
   });
   if (answer === undefined) return;
   const command = ["ACL", "SETUSER", user.name, ...splitLine(encode(answer.rules))!];

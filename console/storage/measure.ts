@@ -1,6 +1,8 @@
 import type { Bytes } from "../bytes.ts";
-import { ReplyError, Status } from "../reply.ts";
-import { pipeline, run, runAll } from "../server.ts";
+import { isKeyRefusal } from "../hooks.ts";
+import { Status } from "../reply.ts";
+import { run, runAll } from "../server.ts";
+import { refusalsOf } from "../session.ts";
 import { Usage } from "./usage.ts";
 
 /** Larger databases are sampled first, because a scan is slow and starts with the newest keys. */
@@ -58,17 +60,18 @@ async function* pass(
   for (const [db, total] of databases) {
     const weight = isSampled(total) ? total / SAMPLE : 1;
     for await (const names of isSampled(total) ? sampled(db) : scanned(db)) {
-      const reads = names.flatMap((name) => [["TYPE", name], ["MEMORY", "USAGE", name]]);
-      const replies = await pipeline(reads, db);
-      names.forEach((name, i) => {
+      // Ask first, because each refused command would be an entry in the ACL log.
+      const refusals = await refusalsOf(names.map((name) => ["MEMORY", "USAGE", name]), db);
+      const allowed = names.filter((_, i) => !isKeyRefusal(refusals[i]));
+      const reads = allowed.flatMap((name) => [["TYPE", name], ["MEMORY", "USAGE", name]]);
+      const replies = await runAll(reads, db);
+      allowed.forEach((name, i) => {
         const [type, bytes] = [replies[2 * i], replies[2 * i + 1]];
-        const error = [type, bytes].find((reply) => reply instanceof ReplyError);
-        if (error?.message.includes("access one of the keys")) state.forbidden++;
-        else if (error !== undefined) throw error;
-        else if (type instanceof Status && typeof bytes === "number") {
+        if (type instanceof Status && typeof bytes === "number") {
           state.usage.add({ db, name, type: type.text, bytes }, weight);
         }
       });
+      state.forbidden += names.length - allowed.length;
       state.done += names.length;
       yield { ...state };
     }

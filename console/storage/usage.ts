@@ -1,4 +1,6 @@
-import type { Bytes } from "../bytes.ts";
+import { type Bytes, encode } from "../bytes.ts";
+import { plainText } from "../escapes.ts";
+import { patternOf } from "../restore_command.ts";
 
 const DEPTH_MAX = 4;
 /** Limits for the children of a group, and for all groups. Further keys are counted as others. */
@@ -81,6 +83,14 @@ export class Usage {
     }
     return child;
   }
+}
+
+/** The text for the key search that finds the keys of a group. */
+export function searchTextOf({ pattern }: Group): string {
+  const glob = pattern.split("*").map(patternOf).join("*") + (pattern.endsWith(":") ? "*" : "");
+  // A search field takes no binary bytes, and ignores the spaces around its text.
+  const text = plainText(glob, /* isMultiline */ false) ?? glob.replace(/[^\x20-\x7e]/g, "?");
+  return text.replace(/^\s|\s$/g, (space) => "?".repeat(encode(space).length));
 }
 
 /** The largest groups within one, and a group with the pattern "" for the rest. */

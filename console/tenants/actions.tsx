@@ -1,6 +1,6 @@
 import type { TenantCredentials, TenantReport } from "../../src/listeners/http/tenant_types.ts";
 import { askUser, type Field, type Question, type Values } from "../dialogs.tsx";
-import { counted } from "../format.ts";
+import { counted, withPlainNumbers } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { notify } from "../keys/commit.tsx";
 import { Copyable } from "../parts.tsx";
@@ -14,7 +14,7 @@ const POLICIES = [
   "volatile-ttl",
 ];
 const LIMITS: readonly (Field & { readonly name: keyof TenantReport })[] = [
-  { name: "maxmemory", label: "Size, such as 500mb (0: no limit)" },
+  { name: "maxmemory", label: "Size, such as 500 MB (0: no limit)" },
   { name: "maxmemory-policy", label: "Eviction policy", options: POLICIES },
   { name: "maxclients", label: "Connections to each node (0: no limit)" },
   { name: "max-rate", label: "Commands a second on each node (0: no limit)" },
@@ -44,7 +44,8 @@ export function add(): Promise<void> {
   const [size, policy] = LIMITS;
   const fields = [{ name: "name", label: "Name" }, { ...size, value: "0" }, policy];
   return submit({ title: "New tenant", confirm: "Create", fields }, async (values) => {
-    showCredentials(await sendJson("POST", "/tenants", values));
+    const maxmemory = withPlainNumbers(values.maxmemory);
+    showCredentials(await sendJson("POST", "/tenants", { ...values, maxmemory }));
   });
 }
 
@@ -55,7 +56,9 @@ export function changeLimits(tenant: TenantReport): Promise<void> {
   return submit({ title: `Limits of ${tenant.name}`, confirm: "Apply", fields }, async (values) => {
     const changed = fields.filter(({ name, value }) => values[name] !== value);
     if (changed.length === 0) return;
-    const limits = Object.fromEntries(changed.map(({ name }) => [name, values[name]]));
+    const limits = Object.fromEntries(
+      changed.map(({ name }) => [name, withPlainNumbers(values[name])]),
+    );
     await sendJson("PATCH", `/tenants/${tenant.name}`, limits);
     notify(`Changed the limits of ${tenant.name}`);
   });

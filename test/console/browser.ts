@@ -16,6 +16,8 @@ export interface PageOptions {
   /** The token with which the page is signed in. */
   readonly token?: string;
   readonly width?: number;
+  /** The URL of a reverse proxy, in place of the node's. Any certificate is accepted. */
+  readonly proxy?: string;
 }
 
 export type OpenPage = (httpPort: number, path: string, options?: PageOptions) => Promise<Page>;
@@ -39,13 +41,16 @@ export function useBrowser(): OpenPage {
     expect(errors.splice(0)).toEqual([]);
   });
   afterAll(() => browser.close());
-  return async (httpPort, path, { token, width = 1200 } = {}) => {
-    const page = await browser.newPage({ viewport: { width, height: 900 } });
+  return async (httpPort, path, { token, width = 1200, proxy } = {}) => {
+    const page = await browser.newPage({
+      viewport: { width, height: 900 },
+      ignoreHTTPSErrors: proxy !== undefined,
+    });
     pages.push(page);
     page.setDefaultTimeout(WAIT_MS);
     page.on("pageerror", ({ message }) => errors.push(message));
     page.on("dialog", (dialog) => errors.push(`a dialog: ${dialog.message()}`));
-    await page.goto(`http://127.0.0.1:${httpPort}/console#${path}`);
+    await page.goto(`${proxy ?? `http://127.0.0.1:${httpPort}`}/console#${path}`);
     if (token !== undefined) {
       await page.getByLabel("Token").fill(token);
       await page.keyboard.press("Enter");

@@ -5,6 +5,7 @@ import { describeWith } from "../machine.ts";
 import { cleanupAll, type Server, startBalsa } from "../system/harness.ts";
 import { type Decoded, RespClient } from "../system/resp_client.ts";
 import { answer, dialogOf, press, pressIn, useBrowser } from "./browser.ts";
+import { conflict, done, loaded, pathOf, show, undo } from "./key_page.ts";
 
 afterAll(cleanupAll);
 
@@ -37,41 +38,13 @@ describeWith("chromium")("edits in the console", () => {
 
   const run = (line: string, ...more: string[]): Promise<Decoded> =>
     client.command(...line.split(" "), ...more);
-  const pathOf = (key: string) => `/data/0/${encodeURIComponent(key)}`;
   const openKey = (key: string, token = TOKEN) => open(server.httpPort, pathOf(key), { token });
-
-  async function show(page: Page, key: string): Promise<void> {
-    await page.evaluate(`location.hash = ${JSON.stringify(pathOf(key))}`);
-    await page.getByRole("heading", { name: key, exact: true }).waitFor();
-    await loaded(page);
-  }
-
-  function loaded(page: Page): Promise<void> {
-    return page.getByRole("button", { name: "Delete", exact: true }).click({ trial: true });
-  }
-
-  /** Waits for the message about a change, and for the key to be read again. */
-  async function done(page: Page, text: string): Promise<void> {
-    await page.locator(".undo").getByText(text).waitFor();
-    await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
-  }
 
   /** An element is edited in a dialog, and a whole value on the page. */
   async function openEditor(page: Page, isElement: boolean): Promise<Locator> {
     if (!isElement) return page.getByRole("main");
     await press(page, "Edit");
     return dialogOf(page);
-  }
-
-  async function undo(page: Page): Promise<void> {
-    await press(page, "Undo");
-    await done(page, "Undone");
-  }
-
-  async function conflict(page: Page): Promise<void> {
-    await dialogOf(page).getByText("Nothing was written").waitFor();
-    await answer(page, "Close");
-    await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
   }
 
   test("Undo reverts one change, and never the later writes of clients", async () => {
@@ -421,7 +394,7 @@ describeWith("chromium")("edits in the console", () => {
     await run('VSETATTR movies m219 {"n":0}');
     await press(page, "Delete");
     await conflict(page);
-    await press(page, "Show more");
+    await press(page, "Next");
     await page.getByRole("row", { name: 'm219 {"n":0}' }).waitFor();
   });
 

@@ -4,12 +4,13 @@ import { encode, shown, textOf } from "../../console/bytes.ts";
 import { buildConsole } from "../../console/build.ts";
 import { decodeMessagePack } from "../../console/keys/message_pack.ts";
 import { isFolder, levelOf } from "../../console/keys/folders.ts";
-import { secondsOf } from "../../console/format.ts";
+import { secondsOf, withPlainNumbers } from "../../console/format.ts";
 import { escaped, plainText, unescaped } from "../../console/escapes.ts";
 import { compact, indented } from "../../console/keys/json_text.ts";
 import { latenciesBetween, sampleOf } from "../../console/live/latencies.ts";
 import { changeEvent } from "../../console/live/events.ts";
 import { afterAddition, afterRemoval } from "../../console/majority.ts";
+import { keyRules, patternProblem } from "../../console/key_patterns.ts";
 import { hasSecret, riskOf } from "../../console/risks.ts";
 import { partsOf, Usage } from "../../console/storage/usage.ts";
 import { parseReplies, ReplyError, Status } from "../../console/reply.ts";
@@ -131,6 +132,9 @@ test("times to live", () => {
     "7d": 604_800,
     "": undefined,
     "1x": undefined,
+    "1.5 h": 5400,
+    "3 h 20 min": 12_000,
+    "1 month": undefined,
   };
   for (const [text, seconds] of Object.entries(cases)) expect(secondsOf(text)).toBe(seconds);
 });
@@ -224,4 +228,30 @@ test("latencies are those between two samples, also after a restart", () => {
 test("a change links to its key by the key's bytes", () => {
   const { link } = changeEvent(JSON.stringify({ time: 1, db: 0, kind: "set", key: "Zoë" }))!;
   expect(decodeURIComponent(link!)).toBe(`#/data/0/${encode("Zoë")}`);
+});
+
+test("sizes are taken as people write them", () => {
+  const cases = {
+    "1.5 MB": "1572864b",
+    " 1.5MiB ": "1572864b",
+    "2 GiB": "2147483648b",
+    "1.5m": "1500000b",
+    "0.0001 kB": "1b",
+    "812 B": "812b",
+    "10,000": "10000",
+    "normal 1.5 kb 0 0": "normal 1536b 0 0",
+    "1,5 MB": "1,5 MB",
+    "1,500 MB": "1,500 MB",
+    "allkeys-lru": "allkeys-lru",
+  };
+  for (const [text, plain] of Object.entries(cases)) expect(withPlainNumbers(text)).toBe(plain);
+});
+
+test("no separator or quote becomes part of a key pattern", () => {
+  for (const text of ["a:*, b:*", "a:*,b:*", " a:*\tb:* ", "a:*; b:*;", "~a:* , ~b:*"]) {
+    expect([text, keyRules(text)]).toEqual([text, ["~a:*", "~b:*"]]);
+  }
+  expect(keyRules("%R~a, b[,]c")).toEqual(["%R~a", "~b[,]c"]);
+  expect(patternProblem(["%R~a", "~b[,]c", "~d\\,", "db=1,2"])).toBeUndefined();
+  for (const rule of ["~a,b", '~"a:*"', "&news,"]) expect(patternProblem([rule])).toBeString();
 });
