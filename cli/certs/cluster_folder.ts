@@ -7,6 +7,10 @@ import { hostOf } from "../peer_address.ts";
 
 /** The folder of the CA. */
 export const CERTIFICATES = "certs";
+/** The folder for Prometheus and Grafana. */
+export const MONITORING = "monitoring";
+/** The script in the folder of each machine. It does not install itself. */
+export const INSTALL_FILE = "install.sh";
 /** The settings in the folder of a node, and in that of a proxy. */
 export const NODE_FILE = "balsa.conf";
 export const PROXY_FILE = "proxy.env";
@@ -19,17 +23,20 @@ const ADDRESS_SETTINGS = [
   "cluster-announce-hostname",
 ];
 
-/** The output of `balsa init`: the CA, and a folder for each node and each proxy. */
+/** The output of `balsa init`: the CA, monitoring, and a folder for each node and each proxy. */
 export class ClusterFolder {
   readonly path: string;
   /** The paths of the folders of the CA, the nodes and the proxies. */
   readonly certificates: string;
   readonly nodes: readonly string[];
   readonly proxies: readonly string[];
+  /** The path of the folder with the files that prometheus.yml names. It may be missing. */
+  readonly scrapeFiles: string;
 
   private constructor(path: string) {
     this.path = path;
     this.certificates = join(path, CERTIFICATES);
+    this.scrapeFiles = join(path, MONITORING, "balsa");
     const clusterAuthorities = authoritiesIn(this.certificates);
     // A folder with another CA belongs to another cluster.
     const foldersWith = (file: string) =>
@@ -65,7 +72,7 @@ export class ClusterFolder {
   distribute(): string[] {
     const issuedFiles = readdirSync(this.certificates).filter((name) => /\.(pem|key)$/.test(name));
     const changed = new Set<string>();
-    for (const folder of [...this.nodes, ...this.proxies]) {
+    for (const folder of [...this.nodes, ...this.proxies, this.scrapeFiles]) {
       for (const name of issuedFiles.filter((each) => existsSync(join(folder, each)))) {
         const content = readFileSync(join(this.certificates, name));
         if (content.equals(readFileSync(join(folder, name)))) continue;
@@ -79,7 +86,7 @@ export class ClusterFolder {
 }
 
 /** Returns the last value of each setting in a node's folder. Throws UsageError. */
-function settingsIn(folder: string): Map<string, string> {
+export function settingsIn(folder: string): Map<string, string> {
   const path = join(folder, NODE_FILE);
   // An included file may exist only on the node's machine.
   const readIncluded = (file: string) => existsSync(file) ? readTextFile(file) : "";

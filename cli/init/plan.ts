@@ -3,13 +3,14 @@ import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { isWildcard } from "../../src/base/wildcard.ts";
 import { hostPort } from "../../src/runtime/addresses.ts";
+import { readTextFile } from "../../src/runtime/text_file.ts";
 import { ownerOf } from "../certs/certs.ts";
 import type { Owner } from "../certs/folder.ts";
 import { parseCommandLine } from "../flags.ts";
 import { hostOf, isLoopback, parseAddress, PORT_MAX } from "../peer_address.ts";
 import { NODE_FLAGS } from "../serve/parameter_flags.ts";
 import { UsageError } from "../usage_error.ts";
-import { CERTIFICATES, NODE_FILE } from "../certs/cluster_folder.ts";
+import { CERTIFICATES, MONITORING, NODE_FILE, PROXY_FILE } from "../certs/cluster_folder.ts";
 
 export interface Ports {
   readonly resp: number;
@@ -24,7 +25,29 @@ export interface PlannedNode extends Owner {
   readonly ports: Ports;
 }
 
-export const DEFAULT_PORTS: Ports = { resp: 6379, https: 8443, peer: 16_379 };
+/** A node that has a folder. */
+export interface WrittenNode extends PlannedNode {
+  readonly folder: string;
+  /** The peer addresses that it joins. */
+  readonly join: readonly string[];
+  /** Whether it belongs to a shard that was added to the first one. */
+  readonly isFutureShard: boolean;
+}
+
+export interface PlannedProxy {
+  readonly name: string;
+  readonly host: string;
+  /** `shards` is the first of one port for each shard. */
+  readonly ports: Readonly<Record<"resp" | "http" | "metrics" | "shards", number>>;
+}
+
+const DEFAULT_PORTS: Ports = { resp: 6379, https: 8443, peer: 16_379 };
+/** The default port of a proxy on a machine where a node already uses 6379. */
+const PROXY_PORT_BESIDE_NODE = 7379;
+/** Offsets from a proxy's RESP port, added if possible. Applications often take 8080. */
+const PROXY_OFFSETS = { http: 2000, metrics: 3000, shards: 100 };
+/** The comment in proxy.env that has the proxy's host, which is none of its settings. */
+export const PROXY_HOST_COMMENT = "# Prometheus reaches this proxy at ";
 
 /** Parses HOST[:PORT]. Throws a UsageError that names `flag`. */
 export function machineOf(text: string, flag: string): Owner & { host: string; port?: number } {
@@ -34,7 +57,7 @@ export function machineOf(text: string, flag: string): Owner & { host: string; p
   if (isWildcard(host) || /[*,]/.test(text) || !URL.canParse(`http://${owner.name}`)) {
     throw new UsageError(`${flag}: ${text} is not the address of a machine`);
   }
-  if (owner.name === CERTIFICATES) {
+  if (owner.name === CERTIFICATES || owner.name === MONITORING) {
     throw new UsageError(`${flag}: the name ${text} is reserved: use its full name or address`);
   }
   return { ...owner, host, port: address?.port };
@@ -71,8 +94,31 @@ export function planNodes(
   throw new UsageError(`${flag}: ${duplicate} would be used twice: name another machine or port`);
 }
 
+/** Plans the proxy at HOST[:PORT], on ports that none of the nodes has. Throws UsageError. */
+export function planProxy(
+  text: string,
+  defaultPort: number | undefined,
+  nodes: readonly PlannedNode[],
+): PlannedProxy {
+  const { name, host, port: given = defaultPort } = machineOf(text, "--add-proxy");
+  const taken = nodes.flatMap(addressesOf);
+  const firstFree = (candidates: readonly number[]): number => {
+    const port = candidates.find((each) =>
+      each > 0 && each <= PORT_MAX && !taken.includes(hostPort(host, each))
+    );
+    if (port === undefined) throw new UsageError("--add-proxy: a node has that port: name another");
+    return port;
+  };
+  const resp = firstFree(
+    given === undefined ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE] : [given],
+  );
+  const [http, metrics, shards] = [PROXY_OFFSETS.http, PROXY_OFFSETS.metrics, PROXY_OFFSETS.shards]
+    .map((offset) => firstFree([resp + offset, resp - offset]));
+  return { name: `proxy-${name}`, host, ports: { resp, http, metrics, shards } };
+}
+
 /** All addresses at which a node listens. */
-export function addressesOf({ host, ports }: PlannedNode): string[] {
+function addressesOf({ host, ports }: PlannedNode): string[] {
   return Object.values(ports).filter((port) => port !== 0).map((port) => hostPort(host, port));
 }
 
@@ -82,7 +128,7 @@ export function addressList(nodes: readonly PlannedNode[], port: "resp" | "peer"
 }
 
 /** The node of an existing folder, whose settings may have been edited. Throws UsageError. */
-export function readPlannedNode(folder: string): PlannedNode {
+export function readWrittenNode(folder: string): WrittenNode {
   const file = join(folder, NODE_FILE);
   const { settings } = parseCommandLine(NODE_FLAGS, {
     args: [`--config=${file}`],
@@ -94,5 +140,36 @@ export function readPlannedNode(folder: string): PlannedNode {
   }
   const host = hostOf(advertise);
   const ports = { resp, https: Number(https) || 0, peer };
-  return { name: basename(folder), host, hosts: [host], ports };
+  const isFutureShard = settings["future-shard"] === true;
+  const joined = settings.join ?? [];
+  return {
+    name: basename(folder),
+    host,
+    hosts: [host],
+    ports,
+    folder,
+    join: joined,
+    isFutureShard,
+  };
+}
+
+/** The nodes of the shard of `node`: those that its `join` links it to, also through others. */
+export function shardOf(node: WrittenNode, nodes: readonly WrittenNode[]): WrittenNode[] {
+  const peersOf = (each: WrittenNode) => [hostPort(each.host, each.ports.peer), ...each.join];
+  const members = new Set([node]);
+  for (const member of members) {
+    const peers = peersOf(member);
+    for (const other of nodes) {
+      if (peersOf(other).some((each) => peers.includes(each))) members.add(other);
+    }
+  }
+  return nodes.filter((each) => members.has(each));
+}
+
+/** The address of a proxy's metrics, by the file in its folder; undefined if it has none. */
+export function readProxyMetricsAddress(folder: string): string | undefined {
+  const text = readTextFile(join(folder, PROXY_FILE));
+  const host = new RegExp(`^${PROXY_HOST_COMMENT}(\\S+)`, "m").exec(text)?.[1];
+  const port = /^BALSA_PROXY_METRICS_PORT=(\d+)/m.exec(text)?.[1];
+  return host && port && hostPort(host, Number(port));
 }

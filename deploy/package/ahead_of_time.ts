@@ -7,10 +7,9 @@ import { join, resolve } from "node:path";
 import process from "node:process";
 import { buildConsole } from "../../console/build.ts";
 import { unpackModule } from "../../src/base/wasm_module.ts";
-import { EXTERNAL, ROOT, WORKERS } from "./sources.ts";
+import { constantsOf, EXTERNAL, ROOT, WORKERS } from "./sources.ts";
 
 const BUN_VERSION_MIN = "1.5.0";
-/** Keeps the switches of src/base/test_switch.ts. */
 const IS_FOR_TESTS = process.argv[3] === "--for-tests";
 
 if (Bun.semver.order(Bun.version, BUN_VERSION_MIN) < 0) {
@@ -31,7 +30,7 @@ await Bun.build({
   root: ROOT,
   compile,
   external: [EXTERNAL],
-  define: { BALSA_IS_AOT: "true", ...IS_FOR_TESTS ? {} : { BALSA_IS_BUILT: "true" } },
+  define: { BALSA_IS_AOT: "true", ...constantsOf(IS_FOR_TESTS) },
   plugins: [{
     name: "WebAssembly as machine code",
     setup: (build) => void build.onLoad({ filter: /_wasm\.json$/ }, inlineModule),

@@ -5,10 +5,9 @@ import { chmodSync, cpSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { buildConsole } from "../../console/build.ts";
-import { EXTERNAL, ROOT, WORKERS } from "./sources.ts";
+import { constantsOf, EXTERNAL, ROOT, WORKERS } from "./sources.ts";
 
 const OUT = resolve(process.argv[2] ?? join(ROOT, "dist/package"));
-/** Keeps the switches of src/base/test_switch.ts. */
 const IS_FOR_TESTS = process.argv[3] === "--for-tests";
 
 rmSync(OUT, { recursive: true, force: true });
@@ -32,7 +31,7 @@ async function bundle(): Promise<readonly string[]> {
     minify: { whitespace: true, syntax: true },
     naming: { entry: "[name].[ext]", chunk: "[name]-[hash].[ext]" },
     external: [EXTERNAL, "bun:*"],
-    define: IS_FOR_TESTS ? {} : { BALSA_IS_BUILT: "true" },
+    define: constantsOf(IS_FOR_TESTS),
     metafile: true,
     plugins: [{
       name: "json as text",

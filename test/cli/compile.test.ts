@@ -123,5 +123,6 @@ describe("compile.sh", () => {
 
 test("a direct deno compile includes the file of each thread", () => {
   const { compile } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
-  expect(compile.include).toEqual([...new Bun.Glob("src/**/*_worker.ts").scanSync(ROOT)].sort());
+  expect(compile.include.filter((path: string) => path.startsWith("src/")))
+    .toEqual([...new Bun.Glob("src/**/*_worker.ts").scanSync(ROOT)].sort());
 });

@@ -10,16 +10,18 @@ image:
 fullnameOverride: ""
 clusterDomain: cluster.local
 
-# The number of shards, each with the voters and read replicas below. With more than one, RESP
-# clients need cluster mode. Before you lower it, see docs/deploy.md.
+# The number of shards, each with the voters and read replicas below. Each tenant lives on one
+# shard, which the proxies find. Before you lower it, see docs/deploy.md.
 shards: 1
+# Spreads the default tenant over all shards, for good. Its RESP clients then need cluster mode, and
+# its search indexes are dropped.
+spreadDefaultTenant: false
 # The number of voters. Change it with helm upgrade, which removes members before their pods.
 replicas: 3
 # The number of read replicas, behind the Service NAME-read.
 readReplicas: 0
 
-# The proxies behind the Service NAME-proxy, which hide failovers from applications. With several
-# shards there are none.
+# The proxies behind the Service NAME-proxy, which hide failovers from applications.
 proxy:
   replicas: 2
   # A stopping proxy serves its clients for up to this long, and then closes their connections.

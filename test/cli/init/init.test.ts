@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
+  rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
@@ -29,11 +30,26 @@ test("each folder has all that its node needs, wherever it is copied", async () 
   const args = ["--nodes", "10.0.0.1, DB.internal,[fd00::3]", "--out", out];
   const { code, stdout } = await runBalsa(["init", ...args]);
   expect(code).toBe(0);
-  expect(readdirSync(out).sort()).toEqual(["10.0.0.1", "certs", "db.internal", "fd00--3"]);
+  expect(readdirSync(out).sort()).toEqual([
+    "10.0.0.1",
+    "certs",
+    "db.internal",
+    "fd00--3",
+    "monitoring",
+  ]);
   await expect(init(args)).rejects.toThrow("init overwrites nothing");
   renameSync(join(out, "fd00--3"), folder);
   expect(readdirSync(folder).sort())
-    .toEqual(["backup.key", "balsa.conf", "balsa.env", "ca.pem", "fd00--3.key", "fd00--3.pem"]);
+    .toEqual([
+      "backup.key",
+      "balsa.conf",
+      "balsa.env",
+      "balsa.service",
+      "ca.pem",
+      "fd00--3.key",
+      "fd00--3.pem",
+      "install.sh",
+    ]);
   for (const name of ["backup.key", "balsa.conf", "fd00--3.key"]) {
     if (IS_POSIX) expect(statSync(join(folder, name)).mode & 0o077).toBe(0);
   }
@@ -52,8 +68,18 @@ test("each folder has all that its node needs, wherever it is copied", async () 
   });
   expect(new X509Certificate(readFile(config.tls!.certFile)).checkIP("fd00::3")).toBeDefined();
   expect(stdout).not.toContain(config.password);
-  expect((await parseClientCommandLine(STATUS_FLAGS, { args: file, environment: {} })).settings)
-    .toMatchObject({ tls: true, password: config.password, cacert: join(folder, "ca.pem") });
+  const client = async () =>
+    (await parseClientCommandLine(STATUS_FLAGS, { args: file, environment: {} })).settings;
+  expect(await client())
+    .toMatchObject({
+      host: "fd00::3",
+      tls: true,
+      password: config.password,
+      cacert: join(folder, "ca.pem"),
+    });
+  // In /etc/balsa, the file is on its own machine, which may not reach its advertised address.
+  rmSync(join(folder, "install.sh"));
+  expect(await client()).toMatchObject({ host: "*" });
 });
 
 test("all nodes encrypt their backups with one key, a new one or the given one", async () => {
@@ -122,6 +148,7 @@ test("each step of replacing the CA updates the folders of this cluster alone", 
   expect(read("proxy-app/ca.pem")).not.toContain(old);
   const [own, ca] = ["b/b.pem", "proxy-app/ca.pem"].map((file) => new X509Certificate(read(file)));
   expect(own.verify(ca.publicKey)).toBe(true);
+  expect(read("monitoring/balsa/ca.pem")).toBe(read("certs/ca.pem"));
   expect(read("b/b.key")).toBe(read("certs/b.key"));
   expect(Date.parse(own.validTo) - Date.parse(own.validFrom)).toBeLessThan(825 * 86_400_000);
   expect(read("foreign/a.pem")).toBe(other.read("a/a.pem"));
@@ -135,6 +162,7 @@ test.each([
   ["../a,b,c", "not a host name"],
   ["localhost,b,c", "cannot reach localhost"],
   ["certs,b,c", "reserved"],
+  ["monitoring,b,c", "reserved"],
   [",", "1 to 9"],
 ])("--nodes %s is refused before anything is written", async (nodes, message) => {
   const out = join(scratchDirectory(), "out");
@@ -165,4 +193,43 @@ test("the file of a single node stays as it is when nodes are added", async () =
   await run("init --add-node b,c");
   expect(read("a/balsa.conf")).toBe(before);
   expect(read("b/balsa.conf")).toContain("join a:16379\n");
+});
+
+test("a node is added to the shard that is named, and the lists follow the folders", async () => {
+  const { out, attempt, run, read } = await initialized("m,n");
+  await run("init --add-proxy app");
+  await run("init --add-shard a,b");
+  await run("init --add-shard m:7000");
+  expect(read("m-7000/balsa.conf").match(/^(join|bootstrap-expect|future-shard) .*/gm))
+    .toEqual(["join m:17000", "bootstrap-expect 1", "future-shard yes"]);
+  expect((await attempt("init --add-node c")).stderr).toContain("--shard-of");
+  expect((await attempt("init --add-node c --shard-of m")).stderr).toContain("m:6379,m:7000");
+  expect((await attempt("init --add-shard c,a")).stderr).toContain("a:6379 would be used twice");
+  await run("init --add-node c --shard-of b");
+  await run("init --add-node o --shard-of m:6379");
+  const shardLines = (name: string) =>
+    read(`${name}/balsa.conf`).match(/^(join|bootstrap-expect|future-shard) .*/gm);
+  expect(shardLines("c")).toEqual(["join a:16379,b:16379", "future-shard yes"]);
+  expect(shardLines("o")).toEqual(["join m:16379,n:16379"]);
+
+  for (const name of ["a", "m-7000", "o"]) rmSync(join(out, name), { recursive: true });
+  await run("init --update");
+  expect(read("proxy-app/proxy.env")).toContain("--nodes b:6379,c:6379,m:6379,n:6379 ");
+  const targets = (name: string) => JSON.parse(read(`monitoring/balsa/${name}.json`))[0].targets;
+  expect(targets("nodes")).toEqual(["b:8443", "c:8443", "m:8443", "n:8443"]);
+  expect(targets("proxies")).toEqual(["app:9379"]);
+});
+
+test("--update completes a directory that has no units and no metrics token", async () => {
+  const { out, attempt, run, read } = await initialized("a");
+  const config = read("a/balsa.conf");
+  writeFileSync(join(out, "a/balsa.conf"), config.replace(/^metrics-token .*/m, ""));
+  for (const path of ["monitoring", "a/install.sh"]) rmSync(join(out, path), { recursive: true });
+  await run("init --add-node b");
+  expect((await attempt("init --update")).stderr).toContain("set the same metrics-token");
+  expect(read("a/install.sh")).toBe(read("b/install.sh"));
+  appendFileSync(join(out, "a/balsa.conf"), "metrics-token chosen\n");
+  await run("init --update");
+  expect(read("monitoring/balsa/metrics.token")).toBe("chosen\n");
+  if (IS_POSIX) expect(statSync(join(out, "monitoring/balsa/metrics.token")).mode & 0o077).toBe(0);
 });

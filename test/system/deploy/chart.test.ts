@@ -18,6 +18,7 @@ import {
   until,
 } from "../harness.ts";
 import { metricOf, startProxy } from "../proxy/harness.ts";
+import { TestShards } from "../shards/sharded.ts";
 import {
   addMachine,
   defineMonitoringKind,
@@ -104,7 +105,7 @@ testWithServer("HELM")("the hook's timeout can be set, and has a default for old
 
 test("the alerts and the dashboard use metrics that exist", () => {
   const names = FAMILIES.map(({ name }) => name);
-  for (const file of ["templates/prometheusrule.yaml", "files/dashboard.json"]) {
+  for (const file of ["files/alerts.yaml", "files/dashboard.json"]) {
     // The test of the alerts uses the metrics of a real proxy.
     const used = readFileSync(join(CHART, file), "utf8").match(/\bbalsa_(?!proxy_)\w+/g)!;
     expect(used.filter((name) => !names.includes(name.replace(/_(bucket|count)$/, "")))).toEqual(
@@ -397,7 +398,7 @@ testWithServer("HELM", "PROMTOOL")(
     };
     const healthy = await pagesOf();
     expect(firing(healthy, "x20")).toEqual([]);
-    expect(firing(healthy, "x2 stale")).toEqual(["BalsaNoNodes", "BalsaProxyDown"]);
+    expect(firing(healthy, "x2 stale")).toEqual(["BalsaNoNodes", "BalsaNoProxies"]);
     const atRisk = healthy["proxy-metrics"].replace(/(?<=^balsa_proxy_problems )0/m, "1");
     expect(firing({ ...healthy, "proxy-metrics": atRisk }, "x20")).toEqual(["BalsaProxyWarning"]);
     const waiting = await pagesOf(`--join=127.0.0.1:${await freePort()}`);
@@ -472,3 +473,26 @@ testWhere(canMount, "the right to unshare --mount")(
     expect(await hook(1, 0)).toMatchObject({ code: 1 });
   },
 );
+
+testWithServer("HELM")("the Job spreads the default tenant only if the values say so", async () => {
+  const cluster = await TestShards.separate(2);
+  const bin = scratchDirectory();
+  writeFileSync(join(bin, "balsa"), `#!/bin/sh\nexec ${BALSA.join(" ")} "$@"\n`, { mode: 0o755 });
+  const [first, second] = cluster.nodes;
+  const runJob = async (values: string) => {
+    const { output } = helm(["template", "a", CHART, "--set", values]);
+    const { command } = manifestsOf(output).flatMap(({ kind, spec }) =>
+      kind === "Job" ? spec.template.spec.containers : []
+    ).find(({ command }) => command.includes("add-shards"))!;
+    const local = command.map((word) =>
+      word.replace(/a-balsa-s1-0\S+/, second.address).replace(/^--host=.*/, `--port=${first.port}`)
+    );
+    const job = await runToEnd(["env", `PATH=${bin}:${process.env.PATH}`, ...local]);
+    expect(job.code, job.output).toBe(0);
+    return JSON.parse(String(await first.command("RAFT.SHARD", "STATUS"))).placement.spread;
+  };
+  expect(await runJob("shards=2")).toEqual([]);
+  expect(await runJob("shards=2,spreadDefaultTenant=true")).toEqual([0]);
+  expect(await runJob("shards=2")).toEqual([0]);
+  for (const node of cluster.nodes) await node.kill9();
+});

@@ -64,7 +64,11 @@ testWithServer("HELM")("the proxies have their own Service, and the others lead 
     expect(targetsOf(chart(values))).toEqual({ ...all, "balsa-proxy-metrics": "Deployment" });
   }
   expect(targetsOf(chart("proxy.replicas=0"))).toEqual(nodes);
-  expect(targetsOf(chart("shards=2"))).toEqual({ ...nodes, "balsa-s1": "StatefulSet" });
+  expect(targetsOf(chart("shards=2"))).toEqual({
+    ...all,
+    "balsa-proxy-metrics": "Deployment",
+    "balsa-s1": "StatefulSet",
+  });
 });
 
 testWithServer("HELM")("the clients of each deployment's proxy outlive their node", async () => {

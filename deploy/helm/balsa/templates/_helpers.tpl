@@ -92,9 +92,9 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- end -}}
 
-{{/* The number of proxies. They serve only a cluster of one shard. */}}
+{{/* The number of proxies. */}}
 {{- define "balsa.proxies" -}}
-{{ ternary 0 (dig "replicas" 2 (.Values.proxy | default dict)) (gt (int .Values.shards) 1) }}
+{{ dig "replicas" 2 (.Values.proxy | default dict) }}
 {{- end -}}
 
 {{/* The Services of the nodes do not select these. */}}

@@ -15,9 +15,22 @@ spec: {{- include "balsa.pod" . | nindent 2 }}
         - -ec
         - |
           {{- range include "balsa.shards" . | fromJsonArray | rest }}
-          balsa shard add {{ .name }}-0.{{ $domain }}:16379 --yes "$@"
+          balsa shard add {{ .name }}-0.{{ $domain }}:16379 "$@"
           {{- end }}
+          {{- if .Values.spreadDefaultTenant }}
+          balsa tenant spread default --yes "$@"
           balsa shard rebalance "$@"
+          {{- else }}
+          # A default tenant that is already spread stays so.
+          if ! output=$(balsa shard rebalance --keep-whole "$@" 2>&1); then
+            case $output in
+              *"already spread"*) exec balsa shard rebalance "$@" ;;
+            esac
+            echo "$output" >&2
+            exit 1
+          fi
+          echo "$output"
+          {{- end }}
         - add-shards
         - --host={{ include "balsa.name" . }}-0.{{ $domain }}
         {{- if .Values.tls.enabled }}

@@ -35,7 +35,7 @@ spec:
   ports:
     - { name: metrics, port: 9121 }
 ---
-# Not in the pod template, so that scaling the voters restarts no proxy.
+# Not in the pod template, so that adding voters or shards restarts no proxy.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -43,8 +43,10 @@ metadata:
   labels: {{- include "balsa.labels" . | nindent 4 }}
 data:
   {{- $nodes := list }}
-  {{- range until (int .Values.replicas) }}
-  {{- $nodes = append $nodes (printf "%s-%d.%s:6379" (include "balsa.name" $) . (include "balsa.domain" $)) }}
+  {{- range $shard := include "balsa.shards" . | fromJsonArray }}
+  {{- range until (int $.Values.replicas) }}
+  {{- $nodes = append $nodes (printf "%s-%d.%s:6379" $shard.name . (include "balsa.domain" $)) }}
+  {{- end }}
   {{- end }}
   nodes: {{ join "," $nodes | quote }}
 {{- if .Values.podDisruptionBudget.enabled }}
@@ -106,6 +108,8 @@ spec:
             - --host=*
             - --metrics-port=9121
             - --drain={{ $drainSeconds }}
+            # One port for each shard. Cluster clients learn them, with the address of the pod.
+            - --shard-{{ ternary "tls-port" "port" $tls.enabled }}=7000
             {{- if $tls.enabled }}
             - --tls-port=6379
             - --https-port=8443

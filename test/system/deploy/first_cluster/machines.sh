@@ -10,7 +10,7 @@ mount -t tmpfs tmpfs "$HOME/machines"
 
 for n in 1 2 3 4 9; do
   machine=$HOME/machines/10.0.0.$n
-  mkdir -p "$machine"/{home,etc/systemd/system,etc/cron.d}
+  mkdir -p "$machine"/{home,etc/systemd/system}
   cp -a /etc/{passwd,group,login.defs,alternatives} "$machine/etc"
   mkfifo "$machine/started"
   unshare --net --mount bash -ec '
@@ -38,12 +38,14 @@ ssh() {
 
 scp() {
   local target=${!#}
-  local folder=$HOME/machines/${target%%:*}/home
+  local machine=$HOME/machines/${target%%:*}
+  local folder=$machine/home
   cp "${@:1:$#-1}" "$folder/${target#*:}"
   # The first machines may begin with the previous release, so that the upgrade is real.
-  if [[ -n $PREVIOUS && $target != 10.0.0.4: && $* = *.service* ]]; then
+  if [[ -n $PREVIOUS && $target != 10.0.0.4: && ! -e $machine/copied ]]; then
     cp "$PREVIOUS" "$folder/balsa"
   fi
+  touch "$machine/copied"
 }
 
 # The application counts on one connection while it can, and records each reply and error.
@@ -63,10 +65,3 @@ section_done() {
   echo "certificate: $(openssl s_client -connect "$B:6379" </dev/null 2>/dev/null |
     openssl x509 -noout -serial -issuer | xargs)"
 }
-
-# The webhook prints what it receives.
-"$BUN" -e 'Bun.serve({
-  hostname: "10.0.0.254",
-  port: 80,
-  fetch: async (request) => new Response(`alert: ${JSON.stringify(await request.text())}\n`),
-})' &
