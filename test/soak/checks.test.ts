@@ -36,7 +36,7 @@ describe("the verdict", () => {
 
 describe("a leak is steady growth of the live heap", () => {
   test.each<[string, (period: number) => number, boolean]>([
-    ["20 bytes for each request", (i) => 200 * i, true],
+    ["10 bytes for each request", (i) => 200 * i, true],
     ["the same beside noise", (i) => 200 * i + 400 * (i % 2), true],
     ["the same beside a cache that fills", (i) => 200 * i + 2000 * Math.min(i, 4), true],
     ["the same beside one drop", (i) => 200 * i - (i < 3 ? 0 : 4000), true],

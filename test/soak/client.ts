@@ -1,6 +1,7 @@
 import { RespClient } from "../../cli/client/resp_client.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
+import { sleep } from "../system/harness.ts";
 import { PROXY_HTTP_PORT } from "./cluster.ts";
 import { inSeconds } from "./journal.ts";
 import type { Machine } from "./machine.ts";
@@ -20,6 +21,7 @@ export interface ClientOptions {
 
 /** Twice the default request timeout. */
 const WAIT_MS_MAX = 20_000;
+const LOG_DELAY_MS = 200;
 /** The errors that a stalled host can cause. */
 const TIMEOUTS = /^(UNKNOWN|CLUSTERDOWN|BUSY|LOADING|STALE|TRYAGAIN (?!commands that ran))/;
 
@@ -43,7 +45,7 @@ export async function callByHttp(
   connection: "keep-alive" | "close" = "keep-alive",
 ): Promise<unknown> {
   const url = `http://${proxy.host.address}:${PROXY_HTTP_PORT}/${path}`;
-  const headers = { authorization: `Bearer ${run.cluster.password}`, connection };
+  const headers = { authorization: `Bearer ${run.password}`, connection };
   const [sentMs, signal] = [performance.now(), AbortSignal.timeout(PATIENCE_MS)];
   try {
     const response = await fetch(url, { method: "POST", headers, signal });
@@ -92,6 +94,8 @@ export class Client {
       const { onMessage, onClose, mayBeClosed } = this.#options;
       onClose?.();
       const nowMs = performance.now();
+      // It may read the machine's log, whose line can arrive after the close that it explains.
+      if (mayBeClosed !== undefined) await sleep(LOG_DELAY_MS);
       if (!connection || mayBeClosed?.()) return;
       if (onMessage && this.#run.journal.permits("closed listeners", nowMs)) return;
       const what = connection.protocolError === undefined
@@ -117,7 +121,7 @@ export class Client {
     try {
       const connection = await RespClient.connect(host, port, tls);
       if (onMessage !== undefined) connection.onMessage = onMessage;
-      const replies = await this.#send(connection, [["AUTH", cluster.password], ...greeting]);
+      const replies = await this.#send(connection, [["AUTH", this.#run.password], ...greeting]);
       if (replies === undefined) connection.close();
       return connection;
     } catch (error) {

@@ -1,9 +1,9 @@
 // The cluster of docs/first-cluster.md, with each machine on a host of a PacketNetwork.
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { EndpointOptions } from "../../cli/check/endpoint.ts";
 import { VariableDisk } from "../system/disks/variable_disk.ts";
-import { runToEnd, scratchDirectory } from "../system/harness.ts";
+import { runToEnd, scratchDirectory, until } from "../system/harness.ts";
 import { Dice } from "./dice.ts";
 import { EVENTS } from "./events.ts";
 import type { Journal } from "./journal.ts";
@@ -14,10 +14,20 @@ import type { Program } from "./programs.ts";
 import type { Setup } from "./setup.ts";
 import { Share } from "./share.ts";
 
-/** Three voters, two proxies and a read replica. Host `n` is in region `n % 3`. */
-export const HOSTS = 6;
+/** Three voters, two proxies, a read replica and a second shard. Host `n` is in region `n % 3`. */
+export const HOSTS = 8;
+/** It is in another region than the first voter. */
+const SHARD_HOST = 7;
 export const RESP_PORT = 6379;
 export const PROXY_HTTP_PORT = 8080;
+
+/** A whole tenant. */
+export interface Tenant {
+  readonly name: string;
+  readonly password: string;
+  /** The number of its shard, from 0. */
+  shard: number;
+}
 
 export class SoakCluster {
   readonly network: PacketNetwork;
@@ -28,6 +38,9 @@ export class SoakCluster {
   /** Proxy `n` is beside voter `n`. */
   readonly proxies: Machine[] = [];
   replica: Machine | undefined;
+  /** The only node of the second shard, if the run has tenants. No event strikes it. */
+  secondShard: Machine | undefined;
+  readonly tenants: Tenant[] = [];
   password = "";
   /** The program of the operator's commands. */
   readonly tool: Program;
@@ -50,12 +63,22 @@ export class SoakCluster {
     this.#programs = new Dice(setup.seed, "programs").deck(programs);
   }
 
+  /** The nodes of the first shard, where the default tenant lives. */
   get nodes(): Machine[] {
     return this.voters.concat(this.replica ?? []);
   }
 
+  /** The nodes and proxies that serve the default tenant. */
   get machines(): Machine[] {
     return this.nodes.concat(this.proxies);
+  }
+
+  get processes(): Machine[] {
+    return this.machines.concat(this.secondShard ?? []);
+  }
+
+  nodesOf(shard: number): Machine[] {
+    return shard === 0 ? this.nodes : [this.secondShard!];
   }
 
   /** Starts the voters and proxies, and does not wait for them. */
@@ -76,12 +99,40 @@ export class SoakCluster {
     this.replica = this.#startNode("replica", host, ["--replica"]);
   }
 
-  /** Runs a command of the operator. Throws if it fails. */
-  async balsa(...args: string[]): Promise<void> {
+  /** Adds the second shard, and a tenant on each shard. */
+  async addShard(): Promise<void> {
+    const host = this.network.hosts[SHARD_HOST];
+    await this.balsa("init", "--out", this.folder, "--add-node", host.address);
+    const config = this.#configOf(host);
+    writeFileSync(config, readFileSync(config, "utf8").replace(/^join .*/m, "future-shard yes"));
+    const node = this.secondShard = this.#startNode("shard2", host, []);
+    await until(() => node.output.includes("ready to accept connections"), "the second shard");
+    const flags = this.flagsFor(this.voters[0]);
+    await this.balsa("shard", "add", `${host.address}:${RESP_PORT}`, ...flags);
+    for (const name of ["shop", "blog"]) {
+      const added = await this.balsa("tenant", "add", name, "--json", ...flags);
+      // The output includes a hint from standard error.
+      const { password } = JSON.parse(added.slice(added.indexOf("{"), added.lastIndexOf("}") + 1));
+      this.tenants.push({ name, password, shard: 0 });
+    }
+    await this.moveTenant(this.tenants[1]);
+  }
+
+  /** Moves a tenant to the other shard. Throws if that fails. */
+  async moveTenant(tenant: Tenant): Promise<void> {
+    const shard = 1 - tenant.shard;
+    const target = `${this.nodesOf(shard)[0].host.address}:${RESP_PORT}`;
+    await this.balsa("tenant", "move", tenant.name, target, ...this.flagsFor(this.voters[0]));
+    tenant.shard = shard;
+  }
+
+  /** Runs a command of the operator, and returns its output. Throws if it fails. */
+  async balsa(...args: string[]): Promise<string> {
     const { code, signal, output } = await runToEnd([...this.tool.command, ...args]);
     if (code !== 0) {
       throw new Error(`balsa ${args[0]} ended with ${code ?? signal}: ${output.trim()}`);
     }
+    return output;
   }
 
   /** The flags with which a command reaches a node. */

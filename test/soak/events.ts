@@ -9,6 +9,7 @@ import { expectLevel } from "./checks/resources.ts";
 import { Client } from "./client.ts";
 import type { Dice } from "./dice.ts";
 import type { Effect } from "./journal.ts";
+import { moveTenant } from "./loads/tenants.ts";
 import type { Machine } from "./machine.ts";
 import type { Run } from "./run.ts";
 import { hangDisk, hangFollowers, slowFsyncs, slowReads } from "./slow_nodes.ts";
@@ -67,6 +68,7 @@ export const EVENTS = {
     effects: PLANNED,
     begin: transfer,
   },
+  "move-tenant": { effects: [], begin: moveTenants },
   "new-replica": { effects: ["alarm", "errors at replica"], begin: startEmptyReplica },
   "freeze-proxy": {
     victim: "proxy",
@@ -81,7 +83,8 @@ export const EVENTS = {
   "vanish": { effects: [], begin: vanish },
   "renew": {
     effects: [],
-    begin: ({ cluster }) => cluster.balsa("certs", "--out", cluster.folder, "--renew"),
+    begin: async ({ cluster }) =>
+      void await cluster.balsa("certs", "--out", cluster.folder, "--renew"),
   },
   "full-share": {
     effects: ["alarm"],
@@ -109,6 +112,12 @@ async function transfer(run: Run, leader: Machine): Promise<void> {
   client.close();
   if (reply instanceof Status) return;
   run.journal.failUnlessStalled("errors", `the transfer failed: ${JSON.stringify(reply)}`, startMs);
+}
+
+/** Each tenant changes its shard. At the end of the event, one of them returns. */
+async function moveTenants(run: Run, _: Machine, dice: Dice): Promise<Undo> {
+  for (const tenant of run.cluster.tenants) await moveTenant(run, tenant);
+  return () => moveTenant(run, dice.pick(run.cluster.tenants));
 }
 
 /** Adds the replica, or replaces its disk. */

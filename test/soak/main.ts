@@ -83,6 +83,7 @@ async function main(): Promise<number> {
     drawn.events.filter((name) => name !== "outage" || durationMs >= OUTAGE_FROM_MS);
   const loads = [...namesOf(values.loads, LOADS) ?? drawn.loads];
   if (events.includes("slow-reads") && !loads.includes("archive")) loads.push("archive");
+  if (events.includes("move-tenant") && !loads.includes("tenants")) loads.push("tenants");
   const setup = { ...drawn, loads, events };
   console.log(describeSetup(setup));
   if (values.plan) return 0;

@@ -1,7 +1,7 @@
 import { messageOf } from "../../src/base/errors.ts";
 import { sleep } from "../system/harness.ts";
 import { Watcher } from "./checks/watcher.ts";
-import type { SoakCluster } from "./cluster.ts";
+import type { SoakCluster, Tenant } from "./cluster.ts";
 import type { Journal } from "./journal.ts";
 import type { Machine } from "./machine.ts";
 import type { Setup } from "./setup.ts";
@@ -14,7 +14,12 @@ export class Run {
   readonly setup: Setup;
   readonly cluster: SoakCluster;
   readonly journal: Journal;
+  /** Watches the first shard. */
   readonly watcher: Watcher;
+  /** One for each shard. */
+  readonly watchers: Watcher[];
+  /** The tenant of the clients that get this object; undefined: the default one. */
+  readonly tenant: Tenant | undefined;
   /** The open connections of the loads. */
   readonly connections = new Set<{ close(): void }>();
   /** Each says which clients of a load have not been served since a time. */
@@ -30,7 +35,17 @@ export class Run {
     this.setup = setup;
     this.cluster = cluster;
     this.journal = journal;
-    this.watcher = new Watcher(cluster, journal);
+    this.watcher = new Watcher(cluster, journal, /* shard */ 0);
+    this.watchers = [this.watcher];
+  }
+
+  /** The same run, for the clients of a tenant. */
+  forTenant(tenant: Tenant): Run {
+    return Object.create(this, { tenant: { value: tenant } });
+  }
+
+  get password(): string {
+    return (this.tenant ?? this.cluster).password;
   }
 
   /** The longest round trip between two machines. */
@@ -39,12 +54,12 @@ export class Run {
   }
 
   /** Repeats some work, with a pause after each time, until `stop`. */
-  repeat(pauseMs: number, work: () => void | Promise<void>): void {
+  readonly repeat = (pauseMs: number, work: () => void | Promise<void>): void => {
     const loop = async (): Promise<void> => {
       for (; !this.#isStopping; await sleep(pauseMs)) if (!this.isIdle) await work();
     };
     this.#loops.push(loop().catch((error) => this.journal.fail("errors", messageOf(error))));
-  }
+  };
 
   /** Lets all repeated work end. */
   async stop(): Promise<void> {

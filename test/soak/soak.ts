@@ -6,6 +6,7 @@ import { messageOf } from "../../src/base/errors.ts";
 import { checkCopies } from "./checks/data.ts";
 import { awaitHealth, awaitService } from "./checks/recovery.ts";
 import { watchDescriptors } from "./checks/resources.ts";
+import { Watcher } from "./checks/watcher.ts";
 import { HOSTS, SoakCluster } from "./cluster.ts";
 import { Dice } from "./dice.ts";
 import { Journal, type Verdict } from "./journal.ts";
@@ -47,14 +48,19 @@ export async function soak(
     return verdict;
   } finally {
     print = () => {};
-    await Promise.all(cluster.machines.map((machine) => machine.close()));
+    await Promise.all(cluster.processes.map((machine) => machine.close()));
   }
 }
 
 async function runSteps(run: Run, length: Length): Promise<void> {
-  const { setup, journal } = run;
+  const { setup, cluster, journal } = run;
   const endStart = journal.permit(["election", "alarm"]);
   await awaitHealth(run);
+  if (setup.loads.includes("tenants")) {
+    await cluster.addShard();
+    run.watchers.push(new Watcher(cluster, journal, /* shard */ 1));
+    await awaitHealth(run);
+  }
   await awaitService(run);
   endStart();
   const checkDescriptors = watchDescriptors(run);
@@ -80,10 +86,10 @@ async function runSteps(run: Run, length: Length): Promise<void> {
   await checkCopies(run);
 }
 
-function keepLogs({ machines }: SoakCluster, timeline: readonly string[]): string {
+function keepLogs({ processes }: SoakCluster, timeline: readonly string[]): string {
   const directory = mkdtempSync(join(tmpdir(), "balsa-soak-"));
   writeFileSync(join(directory, "timeline.txt"), timeline.join("\n") + "\n");
-  for (const { name, output } of machines) {
+  for (const { name, output } of processes) {
     writeFileSync(join(directory, `${name}.log`), output, "latin1");
   }
   return directory;

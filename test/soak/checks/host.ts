@@ -53,7 +53,7 @@ export class HostMonitor {
     const beforeMs = this.#samples.at(-1)?.atMs ?? atMs;
     const waitedMs = new Map<number, number>();
     // A throttled process waits for a processor because of an event, and not because of the host.
-    const running = cluster.machines.filter((each) =>
+    const running = cluster.processes.filter((each) =>
       each.state === "running" && !each.isThrottled
     );
     for (const { pid } of [process, cluster.network, ...running]) {

@@ -7,16 +7,24 @@ import { awaitHealth } from "./recovery.ts";
 import { fieldsOf } from "./watcher.ts";
 
 /** In each period, each voter and proxy gets this many connections, with about 100 requests each. */
-const CONNECTIONS = 100;
+const CONNECTIONS = 200;
 const READ_KEYS = 28;
 const WRITTEN_KEYS = 4;
 /** Caches grow during the first periods. */
 export const PERIODS_MAX = 14;
-/** This is 10 bytes for each request of a machine, or 1 kB for each connection. */
+/** This is 5 bytes for each request of a machine, or 500 for each connection. */
 const STEP_BYTES_MAX = 100_000;
 /** Twice what a name filter needs: it gains four names for each lookup of a missing key. */
 const LOOKUPS_PER_KEY = 1 / 2;
 const LOOKUPS_PER_PIPELINE = 500;
+/** In each period of the second series, each voter looks up this many missing keys in SQL. */
+const SQL_LOOKUPS = 50_000;
+/** The database of that series has so many keys that its name filter stays incomplete. */
+const UNFILTERED = { db: "1", keys: 5 * SQL_LOOKUPS } as const;
+/** The nodes first free the memory that storing those keys took. That drop would hide a leak. */
+const WARM_UP_PERIODS = 3;
+/** A record in the cache is larger than this. */
+const RECORD_BYTES_MIN = 16;
 const SCRIPT = "return redis.call('INCR', KEYS[1])";
 
 /** Returns an empty series of the live heap of one process, in bytes. */
@@ -24,41 +32,105 @@ export function heapGrowth(): Growth {
   return new Growth({ stepMax: STEP_BYTES_MAX, span: 2, levelSpans: 3 });
 }
 
-/** Repeats a load that leaves no data until each live heap is level. Reports those that are not. */
+/** Repeats loads that leave no data until each live heap is level. Reports those that are not. */
 export async function expectNoLeak(run: Run): Promise<void> {
   const { cluster, journal } = run;
   const unmeasured = cluster.machines.filter((each) => !each.hasHeapProbe).map(({ name }) => name);
   if (unmeasured.length > 0) {
     journal.note(`  not checked, without a probe: ${unmeasured.join(", ")}`);
   }
-  let rising = cluster.machines.filter((each) => each.hasHeapProbe)
-    .map((machine) => ({ machine, growth: heapGrowth() }));
+  const measured = (machines: readonly Machine[]) => machines.filter((each) => each.hasHeapProbe);
   // The other loads store data, and do not repeat exactly.
   run.isIdle = true;
-  await Promise.all(
-    cluster.nodes.filter((node) => node.hasHeapProbe).map((node) => fillNameFilter(run, node)),
-  );
-  for (let period = 0; period < PERIODS_MAX && rising.length > 0; period++) {
-    await runPeriod(run, period);
+  await Promise.all(measured(cluster.nodes).map((node) => fillNameFilter(run, node)));
+  await measureSeries(run, measured(cluster.machines), {
+    title: "under load",
+    runOnePeriod: (period) => runPeriod(run, period),
+  });
+  const voters = measured(cluster.voters);
+  const lookups: Series = {
+    title: "in lookups of missing keys",
+    warmUpPeriods: WARM_UP_PERIODS,
+    runOnePeriod: (period) => Promise.all(voters.map((node) => lookUpInSql(run, node, period))),
+  };
+  if (voters.length > 0) await withUnfilteredKeys(run, () => measureSeries(run, voters, lookups));
+  run.isIdle = false;
+}
+
+/** A load in equal periods. */
+interface Series {
+  readonly title: string;
+  readonly warmUpPeriods?: number;
+  readonly runOnePeriod: (period: number) => Promise<unknown>;
+}
+
+async function measureSeries(
+  run: Run,
+  machines: readonly Machine[],
+  { title, warmUpPeriods = 0, runOnePeriod }: Series,
+): Promise<void> {
+  const { journal } = run;
+  let rising = machines.map((machine) => ({ machine, growth: heapGrowth() }));
+  for (let period = -warmUpPeriods; period < PERIODS_MAX && rising.length > 0; period++) {
+    await runOnePeriod(period);
     // The probe stops each event loop for longer than the servers' own garbage collections do.
     const endProbes = journal.permit(["election", "alarm"]);
-    await Promise.all(
-      rising.map(async ({ machine, growth }) => growth.add(await usedHeapBytes(run, machine))),
-    );
+    const heaps = await Promise.all(rising.map(({ machine }) => usedHeapBytes(run, machine)));
     await awaitHealth(run);
     endProbes();
+    if (period < 0) continue;
+    rising.forEach(({ growth }, at) => growth.add(heaps[at]));
     const sizes = rising.map(({ machine, growth }) =>
       `${machine.name} ${inKb(growth.values.at(-1)!)}`
     );
-    journal.note(`  live heaps in kB: ${sizes.join(", ")}`);
+    journal.note(`  live heaps ${title}, in kB: ${sizes.join(", ")}`);
     rising = rising.filter(({ growth }) => !growth.isLevel);
   }
-  run.isIdle = false;
   for (const { machine, growth: { values } } of rising) {
-    journal.fail(
-      "resources",
-      `${machine.name} leaks under load: ${values.map(inKb).join(", ")} kB`,
+    journal.fail("resources", `${machine.name} leaks ${title}: ${values.map(inKb).join(", ")} kB`);
+  }
+}
+
+/** Stores the keys of UNFILTERED while `use` runs. */
+async function withUnfilteredKeys(run: Run, use: () => Promise<void>): Promise<void> {
+  const client = new Client(run, run.watcher.leader!, { greeting: [["SELECT", UNFILTERED.db]] });
+  for (let done = 0; done < UNFILTERED.keys; done += LOOKUPS_PER_PIPELINE) {
+    const pairs = Array.from({ length: LOOKUPS_PER_PIPELINE }, (_, i) => [`${done + i}`, ""]);
+    if (await client.call("MSET", ...pairs.flat()) === undefined) break;
+  }
+  client.close();
+  await awaitHealth(run);
+  await use();
+  await client.call("FLUSHDB");
+  client.close();
+}
+
+/**
+ * Looks up missing keys without the name filter, so that each is read in SQL and cached. The node
+ * first drops its filter and its cache, which then has the same size after each period.
+ */
+async function lookUpInSql(run: Run, node: Machine, period: number): Promise<void> {
+  const client = new Client(run, node, { greeting: [["SELECT", UNFILTERED.db]] });
+  const cacheBytes = async () => Number(fieldsOf(await client.call("INFO", "memory")).cache_bytes);
+  // After the snapshot, the reload has nothing to flush, and so does not block the node.
+  await client.pipeline([["RAFT.SNAPSHOT"], ["DEBUG", "RELOAD", "FILTERS"]]);
+  const before = await cacheBytes();
+  await lookUpMissing(client, `missing:${period}`, SQL_LOOKUPS);
+  const grownBytes = await cacheBytes() - before;
+  client.close();
+  if (!(grownBytes < SQL_LOOKUPS * RECORD_BYTES_MIN)) return;
+  run.journal.fail(
+    "resources",
+    `the lookups at ${node.name} did not reach SQL: nothing is checked`,
+  );
+}
+
+async function lookUpMissing(client: Client, prefix: string, count: number): Promise<void> {
+  for (let done = 0; done < count; done += LOOKUPS_PER_PIPELINE) {
+    const replies = await client.pipeline(
+      Array.from({ length: LOOKUPS_PER_PIPELINE }, (_, i) => ["GET", `${prefix}:${done + i}`]),
     );
+    if (replies === undefined) break;
   }
 }
 
@@ -69,13 +141,7 @@ export async function expectNoLeak(run: Run): Promise<void> {
  */
 async function fillNameFilter(run: Run, node: Machine): Promise<void> {
   const client = new Client(run, node);
-  const lookups = Number(await client.call("DBSIZE")) * LOOKUPS_PER_KEY;
-  for (let done = 0; done < lookups; done += LOOKUPS_PER_PIPELINE) {
-    const replies = await client.pipeline(
-      Array.from({ length: LOOKUPS_PER_PIPELINE }, (_, i) => ["GET", `missing:${done + i}`]),
-    );
-    if (replies === undefined) break;
-  }
+  await lookUpMissing(client, "missing", Number(await client.call("DBSIZE")) * LOOKUPS_PER_KEY);
   client.close();
 }
 

@@ -20,16 +20,18 @@ export interface Calm {
 }
 
 /** Waits until all nodes are healthy, and have what was committed. Throws if they never are. */
-export async function awaitHealth({ cluster, journal, setup, watcher }: Run): Promise<void> {
+export async function awaitHealth(run: Run): Promise<void> {
+  const { cluster, journal, setup, watcher, watchers } = run;
   const startMs = performance.now();
   const numberOf = (node: Machine, name: string) =>
     Number(watcher.views.get(node)?.info[name] ?? 0);
   const committed = Math.max(...cluster.nodes.map((node) => numberOf(node, "raft_commit")));
   const problem = (): string | undefined => {
-    const ended = cluster.machines.find(({ state }) => state === "down");
+    const ended = cluster.processes.find(({ state }) => state === "down");
     if (ended !== undefined) throw new Error(`${ended.name} is down`);
     const behind = cluster.nodes.find((node) => numberOf(node, "raft_applied") < committed);
-    return watcher.problemSince(startMs) ?? (behind && `${behind.name} has not caught up`);
+    const [reported] = watchers.flatMap((each) => each.problemSince(startMs) ?? []);
+    return reported ?? (behind && `${behind.name} has not caught up`);
   };
   // A node may have to fetch the whole log.
   const logBytes = Math.max(...cluster.nodes.map((node) => numberOf(node, "raft_log_bytes")));

@@ -37,10 +37,11 @@ function descriptorsOf({ pid }: Machine): number {
  * Clients are idle meanwhile: under load, caches and compiled code grow faster than most leaks.
  */
 export async function expectLevel(run: Run): Promise<void> {
-  const { cluster, journal, watcher } = run;
-  run.isIdle = watcher.isPaused = true;
+  const { cluster, journal, watchers } = run;
+  run.isIdle = true;
+  for (const watcher of watchers) watcher.isPaused = true;
   await sleep(SETTLE_MS);
-  let rising = cluster.machines.flatMap((machine) =>
+  let rising = cluster.processes.flatMap((machine) =>
     RESOURCES.map((resource) => ({ ...resource, machine, growth: new Growth(resource) }))
   );
   for (let i = 0; i < WINDOWS_MAX && rising.length > 0; i++) {
@@ -59,7 +60,8 @@ export async function expectLevel(run: Run): Promise<void> {
     );
     journal.note(`  still rising: ${figures.join(", ") || "nothing"}`);
   }
-  run.isIdle = watcher.isPaused = false;
+  run.isIdle = false;
+  for (const watcher of watchers) watcher.isPaused = false;
   for (const { machine, unit, growth } of rising) {
     journal.fail(
       "resources",
@@ -77,7 +79,7 @@ function kindOf(target: string): string {
 /** Counts the descriptors before any load, and returns the check for when all clients have left. */
 export function watchDescriptors({ cluster, journal }: Run): () => Promise<void> {
   const byKind = ({ pid }: Machine) => Object.groupBy(descriptorTargets(pid), kindOf);
-  const machines = cluster.machines.map((machine) => ({ machine, before: byKind(machine) }));
+  const machines = cluster.processes.map((machine) => ({ machine, before: byKind(machine) }));
   return async () => {
     for (const { machine, before } of machines) {
       const problem = await lastingProblem(RELEASE_MS, () => {

@@ -1,4 +1,4 @@
-// Asks each node for its term and health, and reports the elections and alarms that have no cause.
+// Asks each node of a shard for its term and health, and reports the elections and alarms that have no cause.
 import { statusOf } from "../../../cli/admin/cluster_client.ts";
 import { callWithin, Connections, Endpoint } from "../../../cli/check/endpoint.ts";
 import type { Problem } from "../../../src/commands/server/cluster_view.ts";
@@ -38,6 +38,7 @@ export class Watcher {
   victim: Machine | undefined;
   readonly #cluster: SoakCluster;
   readonly #journal: Journal;
+  readonly #shard: number;
   readonly #connections = new Connections();
   readonly #endpoints = new Map<Machine, Endpoint>();
   readonly #asked = new Set<Machine>();
@@ -48,14 +49,15 @@ export class Watcher {
   /** When the latest view was asked for. */
   #askedMs = 0;
 
-  constructor(cluster: SoakCluster, journal: Journal) {
+  constructor(cluster: SoakCluster, journal: Journal, shard: number) {
     this.#cluster = cluster;
+    this.#shard = shard;
     this.#journal = journal;
   }
 
   /** Undefined if each node has reported since `sinceMs` that all is well. */
   problemSince(sinceMs: number): string | undefined {
-    for (const node of this.#cluster.nodes) {
+    for (const node of this.#cluster.nodesOf(this.#shard)) {
       const view = this.views.get(node);
       if (view === undefined || view.askedMs < sinceMs) return `${node.name} does not answer`;
       if (view.problems.length > 0) return `${node.name} reports ${codesOf(view).join(", ")}`;
@@ -71,7 +73,7 @@ export class Watcher {
 
   #poll(): void {
     if (this.isPaused) return;
-    for (const node of this.#cluster.nodes) {
+    for (const node of this.#cluster.nodesOf(this.#shard)) {
       if (node.state !== "running" || this.#asked.has(node)) continue;
       this.#asked.add(node);
       void this.#ask(node).then(() => this.#asked.delete(node));

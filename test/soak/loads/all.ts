@@ -11,6 +11,7 @@ import { startPages } from "./pages.ts";
 import { startQueue } from "./queue.ts";
 import { startSessions } from "./sessions.ts";
 import { startSubscribers } from "./subscribers.ts";
+import { startTenants } from "./tenants.ts";
 import { startTransactions } from "./transactions.ts";
 
 /** Each load, with the share of the seeds that draw it. */
@@ -28,6 +29,8 @@ export const LOADS = {
   archive: { share: 0.4, start: startArchive },
   transactions: { share: 0.5, start: startTransactions },
   direct: { share: 0.5, start: startDirect },
+  // The event `move-tenant` brings it.
+  tenants: { share: 0, start: startTenants },
 } satisfies Record<LoadName, { share: number; start(run: Run, dice: Dice): Load }>;
 
 export type LoadName =
@@ -43,4 +46,5 @@ export type LoadName =
   | "operator"
   | "archive"
   | "transactions"
-  | "direct";
+  | "direct"
+  | "tenants";

@@ -27,7 +27,8 @@ const SCRIPT = "return redis.call('INCR', KEYS[1])";
 
 /** Increments at each voter and proxy: plain, in a script and in a transaction. */
 export function startCounters(run: Run): Load {
-  return count(run, run.cluster.machines, (machine) => {
+  // Only the proxies follow a tenant to its shard.
+  return count(run, run.tenant ? run.cluster.proxies : run.cluster.machines, (machine) => {
     const [client, key] = [new Client(run, machine), `counter:${machine.name}`];
     const ways = [[["INCR", key]], [["EVAL", SCRIPT, "1", key]], [["MULTI"], ["INCR", key], [
       "EXEC",

@@ -2,7 +2,7 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf } from "../../../src/base/errors.ts";
-import { runToEnd, scratchDirectory } from "../../system/harness.ts";
+import { runToEnd, scratchDirectory, sleep } from "../../system/harness.ts";
 import { Client } from "../client.ts";
 import type { Dice } from "../dice.ts";
 import type { Machine } from "../machine.ts";
@@ -15,6 +15,8 @@ const BATCH_KEYS = 1000;
 const LOOP = "local sum = 0 for i = 1, tonumber(ARGV[1]) do sum = sum + i end return 1";
 /** Well below the five seconds after which Redis calls a script busy. */
 const SCRIPT_MS = 1500;
+/** Long scripts with a shorter pause count as one stall, after which a node is slow. */
+const SCRIPT_PAUSE_MS = 2000;
 
 /** Imports small keys in batches. Each import then looks for the last key of each batch. */
 export function startImport(run: Run, dice: Dice): Load {
@@ -63,6 +65,7 @@ async function runLongScript(run: Run, at: Machine): Promise<void> {
   const client = new Client(run, at);
   await client.connect();
   for (let rounds = 5e6, tookMs = 0; tookMs < SCRIPT_MS && rounds < 2e8;) {
+    if (tookMs > 0) await sleep(SCRIPT_PAUSE_MS);
     const startMs = performance.now();
     if (await client.call("EVAL_RO", LOOP, "0", `${rounds}`) === undefined) break;
     tookMs = performance.now() - startMs;

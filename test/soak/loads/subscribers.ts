@@ -80,7 +80,7 @@ function nextAnswered({ unanswered }: Publisher, after: number): number {
  */
 export function startSubscribers(run: Run, dice: Dice): Load {
   const { cluster, journal } = run;
-  const count = dice.pick([20, 100, 600]);
+  const count = dice.pick(run.tenant ? [4, 20] : [20, 100, 600]);
   const publishers: Publisher[] = [];
   const open = new Set<Subscription>();
   const all: Subscription[] = [];
@@ -154,7 +154,7 @@ function keepStreaming(
   end: (subscription: Subscription | undefined) => void,
 ): void {
   const url = `http://${proxy.host.address}:${PROXY_HTTP_PORT}/subscribe/news`;
-  const headers = { authorization: `Bearer ${run.cluster.password}`, accept: "text/event-stream" };
+  const headers = { authorization: `Bearer ${run.password}`, accept: "text/event-stream" };
   let isOpen = false;
   const listen = async (): Promise<void> => {
     const abort = new AbortController();
