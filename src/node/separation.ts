@@ -37,7 +37,7 @@ export function watchSeparation(
     if (group.diskStall.isStalled) return "disk_stalled";
     return isIsolated ? "isolated" : undefined;
   };
-  const task = deadlines.add((nowMs) => {
+  const check = (nowMs: number): number => {
     const leftMs = untilIsolatedMs(nowMs);
     const separation = separationOf(leftMs <= 0);
     if (separation !== rule.separation) {
@@ -57,6 +57,9 @@ export function watchSeparation(
     }
     // Poll while isolated, because no event tells a read replica that its leader is back.
     return group.isIsolated ? nowMs + BACKGROUND_CHECK_MS : Infinity;
-  });
+  };
+  const task = deadlines.add(check);
   table.onAdmitted = () => deadlines.runSoon(task);
+  // A stopped cluster still commits writes, so no command may run before this check.
+  cluster.onStopChanged = () => void check(group.monotonicMs());
 }

@@ -87,6 +87,8 @@ export class ClusterNode {
   readonly shardLinks: PeerShardLinks;
   readonly snapshots: Snapshots;
   readonly clientPorts: ClientPorts;
+  /** Called when this cluster stops as a second cluster, and when it resumes. */
+  onStopChanged: () => void = () => {};
   readonly #options: ClusterNodeOptions;
   readonly #repeatedLines: RepeatedLines;
   readonly #requests: PeerRequests;
@@ -275,7 +277,10 @@ export class ClusterNode {
       founding: () => this.#ensureFounding(),
       isConnected: (node) => this.#peers.isConnected(node),
       guard: (write) => this.#writeOrFail(write),
-      onChange: () => this.#options.deadlines.runAllSoon(),
+      onChange: () => {
+        this.onStopChanged();
+        this.#options.deadlines.runAllSoon();
+      },
       // A node cannot restart while it starts. The watch calls again at its next comparison.
       join: (addresses) => isListening() && this.#options.restartToJoin(addresses),
     });

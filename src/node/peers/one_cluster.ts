@@ -1,7 +1,6 @@
 import * as v from "valibot";
 import { sleep, within } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
-import { PROMPT_CHECK_MS } from "../../constants.ts";
 import { memberIds } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { isLoopback } from "../../runtime/addresses.ts";
@@ -99,7 +98,7 @@ export class OneCluster {
 
   /** Begins to watch for other clusters. Resolves when clients may be served. */
   async start(group: RaftGroup): Promise<void> {
-    const { requests, targets, router, clock, address } = this.#options;
+    const { requests, targets, router, address } = this.#options;
     this.#group = group;
     this.#hasMoved = group.raft.configuration.addresses[group.identity.nodeId] !== address();
     const watch = this.watch = new SecondClusterWatch({
@@ -118,8 +117,6 @@ export class OneCluster {
     });
     if (watch.stop !== undefined) this.#options.onChange();
     await watch.start();
-    // Wait until the check in ../separation.ts has closed the gate.
-    if (watch.stop !== undefined) await sleep(clock, PROMPT_CHECK_MS);
   }
 
   /** Whether this node is alone, although --join names others. */

@@ -263,4 +263,9 @@ test("nodes found no empty cluster while the backup location holds a lost one", 
   rmSync(place);
   renameSync(`${place}-away`, place);
   await stops(lost);
+
+  // A change of the verdict applies to the very next command.
+  const client = await lost.client();
+  const replies = await client.pipeline([["RAFT.CLUSTER", "RESUME"], ["SET", "lock", "new"]]);
+  expect(replies).toEqual([id, "OK"]);
 }, 120_000);
