@@ -159,6 +159,11 @@ export class Server {
     return this.#options.clock.monotonicMs();
   }
 
+  /** A number that stays the same during one iteration of the event loop. */
+  iteration(): number {
+    return this.#group.loopTime.iteration;
+  }
+
   /**
    * Call when a session ends. Drops the backlog's reference to the session, which on Deno would
    * keep the session's unsent output in memory.

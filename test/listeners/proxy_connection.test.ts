@@ -28,7 +28,7 @@ const BURST = Buffer.concat([
 
 /** A node that needs `clientMs` for each new client. */
 function start(clientMs: number) {
-  const node = { nowMs: 0, isPaused: false, keepalives: 0, accepted: [] as number[] };
+  const node = { nowMs: 0, iteration: 0, isPaused: false, keepalives: 0, accepted: [] as number[] };
   const timers: (() => void)[] = [];
   const nothing = () => {};
   const sent = new FrameInput(Infinity);
@@ -48,6 +48,7 @@ function start(clientMs: number) {
     proxies: new Proxies({ standing, roster: nothing } as never),
     server: {
       monotonicMs: () => node.nowMs,
+      iteration: () => node.iteration,
       metrics: {},
       budget: { receives: nothing },
       beginAttempt: () => ({ end: nothing }),
@@ -65,7 +66,10 @@ function start(clientMs: number) {
 
 const ALL = Array.from({ length: CLIENTS }, (_, n) => n);
 
-test.each([BURST.length, 40_001])("a burst in chunks of %d bytes is handled in slices", (bytes) => {
+/** With TLS, Deno and Node.js deliver each record on its own, many in one iteration. */
+const CHUNK_BYTES = [BURST.length, 40_001, 8000, 500];
+
+test.each(CHUNK_BYTES)("a burst in chunks of %d bytes is handled in slices", (bytes) => {
   const { node, timers, connection } = start(1);
   // A paused socket may still deliver what it has read.
   for (let at = 0; at < BURST.length; at += bytes) {
@@ -87,6 +91,14 @@ test.each([BURST.length, 40_001])("a burst in chunks of %d bytes is handled in s
 test("frames that take little time are handled in one slice", () => {
   const { node, timers, connection } = start(0.01);
   connection.receive(BURST);
+  expect([node.accepted, node.isPaused, timers]).toEqual([ALL, false, []]);
+});
+
+test("steady input never yields, if the event loop runs between its reads", () => {
+  const { node, timers, connection } = start(1);
+  for (let at = 0; at < BURST.length; at += 2000, node.iteration++) {
+    connection.receive(BURST.subarray(at, at + 2000));
+  }
   expect([node.accepted, node.isPaused, timers]).toEqual([ALL, false, []]);
 });
 

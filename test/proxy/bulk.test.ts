@@ -36,6 +36,7 @@ function start(seed: number, distanceMs = 40) {
     proxies: new Proxies({ standing: () => STANDING, members: () => [], roster: nothing } as never),
     server: {
       monotonicMs,
+      iteration: monotonicMs,
       metrics: {},
       budget: { receives: nothing },
       beginAttempt: () => attempt,

@@ -75,8 +75,9 @@ export class ProxyConnection {
   readonly #input: FrameInput;
   /** The chunks that have arrived since the connection yielded. Undefined unless it has. */
   #backlog: Buffer[] | undefined;
-  /** Undefined until the slice reads the clock, which a read of a few frames never does. */
-  #sliceEndMs: number | undefined;
+  /** The latest slice. It spans the reads of one iteration, because TLS has many short ones. */
+  #slice: { readonly iteration: number; readonly endMs: number } | undefined;
+  #framesUntilClockRead = FRAMES_PER_CLOCK_READ;
   readonly #output: FrameOutput;
   readonly #addresses: TunnelOptions["addresses"];
   #members: Report["members"];
@@ -118,11 +119,6 @@ export class ProxyConnection {
 
   /** Handles received bytes, after MAGIC. */
   receive(chunk: Buffer): void {
-    this.#sliceEndMs = undefined;
-    this.#take(chunk);
-  }
-
-  #take(chunk: Buffer): void {
     if (this.#phase === "closed") return;
     if (this.#backlog !== undefined) return void this.#backlog.push(chunk);
     this.#input.push(chunk);
@@ -133,17 +129,24 @@ export class ProxyConnection {
   /** Handles the complete frames of the input, or yields when the slice is over. */
   #handleFrames(): void {
     const frames = this.#input;
-    for (let count = 1; this.#output.excessBytes <= EXCESS_BYTES_MAX && frames.next(); count++) {
+    while (this.#output.excessBytes <= EXCESS_BYTES_MAX && frames.next()) {
       if (this.#asBulk !== undefined) this.#asBulk.shared.#bulk!.receive(this.#asBulk.own, frames);
       else if (!this.#bulk?.intercepts(frames)) this.#handle(frames);
-      if (count % FRAMES_PER_CLOCK_READ !== 0) continue;
-      const nowMs = this.#options.server.monotonicMs();
-      if (nowMs < (this.#sliceEndMs ??= nowMs + SLICE_MS)) continue;
+      if (--this.#framesUntilClockRead > 0 || !this.#isSliceOver()) continue;
       this.#yield();
       break;
     }
     (this.#asBulk?.shared ?? this).#enforceDelayedLimit();
     if (frames.isTooLong || this.#output.excessBytes > EXCESS_BYTES_MAX) this.destroy();
+  }
+
+  /** Begins a slice at the first call in an iteration of the event loop. */
+  #isSliceOver(): boolean {
+    this.#framesUntilClockRead = FRAMES_PER_CLOCK_READ;
+    const { server } = this.#options;
+    const [iteration, nowMs] = [server.iteration(), server.monotonicMs()];
+    if (this.#slice?.iteration !== iteration) this.#slice = { iteration, endMs: nowMs + SLICE_MS };
+    return nowMs >= this.#slice.endMs;
   }
 
   #yield(): void {
@@ -156,10 +159,10 @@ export class ProxyConnection {
 
   #continue(): void {
     const chunks = this.#backlog!;
-    this.#backlog = this.#sliceEndMs = undefined;
+    this.#backlog = this.#slice = undefined;
     if (this.#phase === "closed") return;
     this.#handleFrames();
-    for (const chunk of chunks) this.#take(chunk);
+    for (const chunk of chunks) this.receive(chunk);
     if (this.#backlog === undefined) this.#socket.resume();
   }
 

@@ -33,6 +33,8 @@ export type Usage = Readonly<Record<"cpuMs" | "diskMs", number>>;
  */
 export class LoopTime {
   readonly lag: Lag = new Lag();
+  /** The number of the current iteration. Only those with a turn or a timer count. */
+  iteration = 0;
   /** When the loop was last seen running. */
   ranMs = -Infinity;
   /** When the loop last reported progress in a long iteration. */
@@ -84,6 +86,7 @@ export class LoopTime {
 
   /** The iteration is over. Call it after each turn, and at each timer. */
   endIteration(): void {
+    this.iteration++;
     this.#iterationStartMs = this.#baselineUsage = undefined;
   }
 

@@ -4,7 +4,7 @@ import { cleanupAll, freePort, startBalsa } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { startProxy } from "./harness.ts";
 
-/** On Bun, this number of clients makes the node pause the proxy's connection between slices. */
+/** This number of clients makes the node pause the proxy's connection between slices. */
 const CLIENTS = 2000;
 
 afterEach(cleanupAll);
