@@ -185,14 +185,15 @@ export class KeptMessages {
     return this.keeps(tenant) && this.coversPublished;
   }
 
-  connected({ nodeId, knows }: PeerRun): void {
+  connected(peer: PeerRun): void {
+    const { nodeId, knows } = peer;
     if (knows < SINCE.keptMessages) {
       this.#olderNodes.add(nodeId);
       this.#copies.disconnected(nodeId);
       if (this.#phase === "starting") this.#phase = "running";
     } else {
       this.#olderNodes.delete(nodeId);
-      this.#greet(nodeId);
+      this.#greet(peer);
     }
     this.#advanceCursorsSoon();
   }
@@ -201,12 +202,13 @@ export class KeptMessages {
    * A node that has just started skips the messages up to the places that `#copies` reports to it.
    * It needs the tenants before that, to close their subscribers, and the publishers afterwards.
    */
-  #greet(node: NodeId): void {
+  #greet(peer: PeerRun): void {
+    const { nodeId: node } = peer;
     const { peers } = this.#options;
     const tenants = [...this.#keptTenants].map(String);
     this.#leases.sendTo(node);
     if (tenants.length > 0) peers.send(node, ["kept"].concat(tenants));
-    this.#copies.connected(node);
+    this.#copies.connected(peer);
     const messages = this.#publishers.all.map(([id, { source, place, request, receivers }]) =>
       keptMessage(source, place, "channel", NO_MESSAGE, id, request, receivers)
     );

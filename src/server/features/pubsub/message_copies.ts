@@ -9,7 +9,7 @@ import { decodeMessages, encodeMessages } from "./message_encoding.ts";
 import { bytesOf, type KeptMessage, type MessageHistory } from "./message_history.ts";
 import { Places, type Source } from "./places.ts";
 import { type PublishFlow, UNCONFIRMED_BYTES_MAX } from "./publish_flow.ts";
-import { NO_ROUND, SyncRounds } from "./sync_rounds.ts";
+import { NO_ROUND, type Run, SyncRounds } from "./sync_rounds.ts";
 
 /** A node that no client waits for gets its copies in batches, at this interval. */
 const BATCH_MS = 20;
@@ -19,6 +19,7 @@ const FRAME_BYTES = 256 * 1024;
 /** A connected member. */
 interface Peer {
   readonly id: NodeId;
+  readonly incarnation: number;
   /** The messages that the peer has, or that are on their way to it. */
   readonly has: Places;
   /** Whether the peer has reported its places on this connection. Until then it gets no copies. */
@@ -141,10 +142,11 @@ export class MessageCopies {
     );
   }
 
-  connected(id: NodeId): void {
+  connected({ nodeId: id, incarnation }: Run): void {
     if (this.#peers.has(id)) this.disconnected(id);
     this.#peers.set(id, {
       id,
+      incarnation,
       // A peer that does not know a source starts from the place in the following `sync`.
       has: new Places(this.last),
       hasReported: false,
@@ -165,7 +167,7 @@ export class MessageCopies {
     this.#unreachedIn = undefined;
     this.#options.flow.report(peer, 0);
     for (const other of this.#peers.values()) other.isWitness ||= peer.isWitness;
-    this.rounds.onDisconnected(id);
+    this.rounds.onDisconnected({ nodeId: id, incarnation: peer.incarnation });
   }
 
   /** Tells all peers the places of this node. */
@@ -293,7 +295,8 @@ export class MessageCopies {
     if (last === undefined) this.#adopt(source, previous);
     else if (message.kind === "start") {
       // The nodes that had the last messages of the former incarnation may have restarted too.
-      if (this.rounds.mayLackMessages) this.#giveUp(source, previous);
+      const run = { nodeId: source, incarnation: place.position };
+      if (this.rounds.mayLackMessagesBefore(run)) this.#giveUp(source, previous);
     } else if (isAfter(previous, last)) {
       // The source itself may still send the messages in between.
       if (from !== source) return;

@@ -3,6 +3,7 @@ import { isAfter, type LogPlace } from "../../../base/log_place.ts";
 import { memberIds } from "../../../raft/membership.ts";
 import { isMajority } from "../../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../../raft/types.ts";
+import type { PeerRun } from "../../peer_link.ts";
 import { Places, type Source } from "./places.ts";
 
 /** How long a round that is missing messages waits for the rest of the connected nodes. */
@@ -10,6 +11,8 @@ const STRAGGLERS_MS = 1000;
 
 /** The ID of a request that belongs to no round. */
 export const NO_ROUND = 0;
+
+export type Run = Pick<PeerRun, "nodeId" | "incarnation">;
 
 export interface SyncRoundsOptions {
   readonly clock: Clock;
@@ -30,7 +33,8 @@ class Round {
   readonly answers = new Map<NodeId, Places>();
   /** The places that moved subscribers have reached. */
   readonly wanted = new Places();
-  followsDisconnection = false;
+  /** The earliest incarnation of each node whose disconnection this round follows. */
+  readonly disconnected = new Map<NodeId, number>();
   isOverdue = false;
   timer: Timer | undefined;
   finish!: () => void;
@@ -52,9 +56,14 @@ export class SyncRounds {
     this.#options = options;
   }
 
-  /** Whether a node has disconnected, and its last messages have not been fetched yet. */
-  get mayLackMessages(): boolean {
-    return [this.#running, this.#next].some((round) => round?.followsDisconnection);
+  /**
+   * Whether a node has disconnected, and its last messages have not been fetched yet. `run` itself
+   * does not count, because it has no messages of its former incarnation. Its first connection is
+   * often replaced, when both sides have dialed.
+   */
+  mayLackMessagesBefore(run: Run): boolean {
+    return [this.#running, this.#next].flatMap((round) => [...round?.disconnected ?? []])
+      .some(([nodeId, incarnation]) => nodeId !== run.nodeId || incarnation !== run.incarnation);
   }
 
   /** Resolves after a round that begins after this call. It also tries to reach `wanted`. */
@@ -69,9 +78,10 @@ export class SyncRounds {
     this.#options.ask(node, this.#running?.id ?? NO_ROUND);
   }
 
-  onDisconnected(node: NodeId): void {
-    this.#running?.answers.delete(node);
-    (this.#next ??= new Round()).followsDisconnection = true;
+  onDisconnected({ nodeId, incarnation }: Run): void {
+    this.#running?.answers.delete(nodeId);
+    const { disconnected } = this.#next ??= new Round();
+    if (!disconnected.has(nodeId)) disconnected.set(nodeId, incarnation);
     this.#review();
   }
 

@@ -148,3 +148,21 @@ test("a subscriber can move as soon as it is confirmed, though its node was behi
   await prepared;
   expect(next.replay(subscription, await cursor)).toEqual([]);
 });
+
+test.each([
+  ["after its last messages were fetched", true],
+  ["before its last messages were fetched", false],
+])("a node restarts %s, and its first connections are replaced", async (_, areFetched) => {
+  const nodes = await connectedNodes();
+  const subscriber = await nodes.subscribe(1, "proxy");
+  nodes.publish(3, "first", /* request */ 10);
+  await nodes.pass();
+  nodes.restart(3);
+  if (areFetched) await nodes.pass();
+  nodes.setCutOff(2, true);
+  // Both sides have dialed, as they do when a handshake is slow.
+  const first = nodes.connectAll();
+  nodes.disconnect(3);
+  await Promise.all([first, nodes.connectAll()]);
+  expect(subscriber).toMatchObject({ payloads: ["first"], isClosed: !areFetched });
+});
