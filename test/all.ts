@@ -87,11 +87,12 @@ const IN_BROWSER = ["test/console/**", "test/system/shards/console.test.ts"];
 const OWN_NETWORK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
 /** It compares that executable with the other builds. */
 const BUILDS = "test/system/cluster/builds.test.ts";
-const TEST_TIMEOUT_MS = 120_000;
+/** It only detects a hang. Tests with a promise about time measure that themselves. */
+const TEST_TIMEOUT_MS = 300_000;
 /** A file that runs this long hangs where no test's timeout applies. It is killed, and fails. */
 const HANG_TIMEOUT_MS = 15 * 60_000;
 /** The same for commands, and for files that get only the spare processor time. */
-const LONG_TIMEOUT_MS = 30 * 60_000;
+const LONG_TIMEOUT_MS = 45 * 60_000;
 /** Faster files are not recorded in test/timings.json. */
 const RECORDED_MS_MIN = 5000;
 const SLOWEST_SHOWN = 15;

@@ -97,7 +97,7 @@ describe("compile.sh", () => {
     } finally {
       rmSync(tree, { recursive: true });
     }
-  }, 180_000);
+  }, 300_000);
 
   test("deno compile takes the bundle and none of node_modules", () => {
     const tree = makeTree();
@@ -118,7 +118,7 @@ describe("compile.sh", () => {
     } finally {
       rmSync(tree, { recursive: true });
     }
-  }, 180_000);
+  }, 300_000);
 });
 
 test("a direct deno compile includes the file of each thread", () => {

@@ -15,7 +15,7 @@ beforeAll(async () => {
   writeFileSync(config, `port 0\nunixsocket ${socket}\nhttp-port 0\nrequirepass pw\n`);
   node = startBalsa(["serve", "--data", join(directory, "data"), "--config", config]);
   await node.output("ready to accept connections");
-}, 60_000);
+}, 300_000);
 
 afterAll(async () => {
   node.kill("SIGKILL");
@@ -35,11 +35,11 @@ test.each<[string, string[], string]>([
 ])("balsa %s uses the socket", async (command, args, output) => {
   expect(await runBalsa([command, ...args]))
     .toMatchObject({ code: 0, stdout: expect.stringContaining(output) });
-}, 60_000);
+}, 300_000);
 
 test("a configuration without a known port or socket is an error", async () => {
   const any = join(directory, "any.conf");
   writeFileSync(any, "port 0\n");
   expect(await runBalsa(["status", "--config", any]))
     .toMatchObject({ code: 2, stderr: expect.stringContaining("--port, --socket or --uri") });
-}, 60_000);
+}, 300_000);

@@ -23,7 +23,7 @@ beforeAll(async () => {
     async () => await run("FT.CREATE i PREFIX 1 none: SCHEMA a TAG") === "OK",
     "version 6",
   );
-}, 120_000);
+}, 300_000);
 afterAll(async () => {
   await cluster.stop();
   cleanupAll();
@@ -78,7 +78,7 @@ test("of concurrent changes of a setting, one is written, also after a restart",
         .toEqual(["slowlog-max-len", `${base + winner}`]);
     }
   }
-}, 120_000);
+}, 300_000);
 
 test("of concurrent creations or changes of a user, one is written", async () => {
   const first = await race("user", "ann", (i) => `ACL SETUSER ann ~a${i}`);
@@ -89,7 +89,7 @@ test("of concurrent creations or changes of a user, one is written", async () =>
   for (const each of cluster.nodes) {
     expect(await each.command("ACL", "GETUSER", "ann")).toContain(`~a${first} ~b${second}`);
   }
-}, 120_000);
+}, 300_000);
 
 test("a setting of one node, and the password, are compared too", async () => {
   const changes = [
@@ -191,7 +191,7 @@ test("a restore of unchanged keys keeps those that clients wrote since the previ
     "changed",
     "saved",
   ]);
-}, 120_000);
+}, 300_000);
 
 test("the hashes of users and settings stay the same, as logs contain them", () => {
   expect([userVersion(defaultUser("secret")), settingVersion("100")]).toEqual([

@@ -129,7 +129,7 @@ describeWith("chromium")("edits in the console", () => {
         }
       }
     },
-    180_000,
+    300_000,
   );
 
   test("members, entries and documents of any bytes survive an edit and its Undo", async () => {
@@ -226,7 +226,7 @@ describeWith("chromium")("edits in the console", () => {
         expect([action, type, await run(`TTL k:${type}`)]).toEqual([action, type, -1]);
       }
     }
-  }, 180_000);
+  }, 300_000);
 
   test("Undo of a delete, a rename and a TTL keeps what clients wrote", async () => {
     await run("SET u:key old EX 1000");

@@ -69,7 +69,7 @@ describeWhere(
     server = await startBalsa({ args, env: ENVIRONMENT });
     origin = await startNginx(server.httpPort);
     await backedUp(server);
-  }, 120_000);
+  }, 300_000);
   afterAll(() => server.stop());
 
   const openPage = (path: string, prefix = "/kv") =>

@@ -83,7 +83,7 @@ describeWith("chromium")("the console", () => {
     await page.getByRole("row", { name: /^cache .*\d.*%/ }).waitFor();
     await page.close();
     await cluster.stop();
-  }, 180_000);
+  }, 300_000);
 
   test("finds keys among many, and loads a folder when it is opened", async () => {
     const server = await startBalsa();
@@ -133,7 +133,7 @@ describeWith("chromium")("the console", () => {
     await page.close();
     client.close();
     await server.stop();
-  }, 90_000);
+  }, 300_000);
 
   test("shows a single node how others can join, by an address that they reach", async () => {
     const own = await startBalsa({});
@@ -145,7 +145,7 @@ describeWith("chromium")("the console", () => {
     await page.getByText("--advertise ADDRESS --join 10.0.0.1:16379").waitFor();
     await page.close();
     await reached.stop();
-  }, 180_000);
+  }, 300_000);
 
   test("asks for a token, and shows a reader what is not allowed", async () => {
     const args = ["--token", "writer", "--readonly-token", "reader"];
@@ -165,7 +165,7 @@ describeWith("chromium")("the console", () => {
     await page.getByRole("img", { name: "Node 1 leads" }).waitFor();
     await page.close();
     await server.stop();
-  }, 90_000);
+  }, 300_000);
 
   test("brings deleted keys back from the backup while the leader is killed", async () => {
     const place = mkdtempSync(join(tmpdir(), "balsa-console-"));
@@ -232,7 +232,7 @@ describeWith("chromium")("the console", () => {
     await Promise.all([page.close(), next.close()]);
     await cluster.stop();
     rmSync(place, { recursive: true });
-  }, 180_000);
+  }, 300_000);
 });
 
 const get = (port: number, path: string) => fetch(`http://127.0.0.1:${port}${path}`);
@@ -249,4 +249,4 @@ test("--console off takes it away, and its files ask for no token", async () => 
   const off = await startBalsa({ args: [...args, "--console", "off"] });
   expect((await get(off.httpPort, "/console")).status).toBe(401);
   await off.stop();
-}, 180_000);
+}, 300_000);

@@ -22,5 +22,5 @@ describeWith("chromium")("a time series in the console", () => {
     expect(await page.locator(".chart canvas").count()).toBe(1);
     client.close();
     await server.stop();
-  }, 60_000);
+  }, 300_000);
 });

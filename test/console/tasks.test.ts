@@ -25,7 +25,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     cluster = await TestCluster.start({ args: ["--http-port", "auto", "--backup-to", backups] });
     [node, other] = await cluster.followers();
     otherId = (await other.info())!.raft_node_id;
-  }, 120_000);
+  }, 300_000);
   afterAll(() => cluster.stop());
 
   /** Sends commands to the other node until `check` has ended. */
@@ -285,5 +285,5 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await page.getByText("2 of 3", { exact: true }).waitFor();
     await node.kill9();
     await page.getByText("Everything on this page is stale").waitFor();
-  }, 180_000);
+  }, 300_000);
 });

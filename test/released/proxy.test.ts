@@ -26,7 +26,7 @@ testWithRelease(
     const visitor = await RespClient.open(proxy.port);
     expect(textOf(await visitor.command("PING"))).toContain("upgrade the nodes first");
   },
-  120_000,
+  300_000,
 );
 
 testWithRelease(

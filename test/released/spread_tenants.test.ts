@@ -44,4 +44,4 @@ testWithRelease("the tenants of sharded 0.9.0 stay spread, and later ones are wh
   await expectSpread();
   await succeeds(proxy, `shard remove ${await all.idOf(0)}`);
   expect(await run(await login(proxy.port, password), "DBSIZE")).toBe(2);
-}, 120_000);
+}, 300_000);

@@ -42,7 +42,7 @@ test(
       expect(code).toBe(0);
       expect(stdout).toContain("warning: two voters: losing either one stops writes\n");
     }),
-  180_000,
+  300_000,
 );
 
 test(
@@ -83,5 +83,5 @@ test(
         }
       }
     }),
-  180_000,
+  300_000,
 );

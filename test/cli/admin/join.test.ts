@@ -54,7 +54,7 @@ test(
         for (const node of nodes) node.kill("SIGKILL");
       }
     }),
-  180_000,
+  300_000,
 );
 
 test(
@@ -86,7 +86,7 @@ test(
         for (const node of nodes) node.kill("SIGKILL");
       }
     }),
-  180_000,
+  300_000,
 );
 
 test(
@@ -158,5 +158,5 @@ test(
         for (const node of nodes) node.kill("SIGKILL");
       }
     }),
-  180_000,
+  300_000,
 );

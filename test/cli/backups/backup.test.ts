@@ -47,7 +47,7 @@ beforeAll(async () => {
     ["INCRBY", "counter", "41"],
   ]);
   client.close();
-}, 180_000);
+}, 300_000);
 afterAll(async () => {
   await node.dispose();
   for (const balsa of started) {
@@ -95,7 +95,7 @@ describe("balsa backup and restore", () => {
     const other = await serve(join(directory, "joined"), "--join", address);
     expect(await call(other, "GET", "counter")).toBe("42");
     expect(await call(other, "SET", "text", "new")).toMatchObject({ text: "OK" });
-  }, 60_000);
+  }, 300_000);
 
   test("never restores into a directory that has data", async () => {
     const before = readdirSync(data).sort();
@@ -133,7 +133,7 @@ describe("balsa backup and restore", () => {
       expect(stderr).toStartWith(`balsa: cannot restore ${path}: ${reason}`);
       expect(readdirSync(directory)).not.toContain(`from-${name}`);
     }
-  }, 60_000);
+  }, 300_000);
 
   test("a new cluster does not follow the Redis that the old one follows", async () => {
     const path = join(directory, "following");
@@ -147,7 +147,7 @@ describe("balsa backup and restore", () => {
     const port = await serve(into);
     expect(String(await call(port, "ROLE"))).toStartWith("master,");
     expect(await call(port, "SET", "k", "v")).toMatchObject({ text: "OK" });
-  }, 60_000);
+  }, 300_000);
 
   test("requires all its arguments", async () => {
     expect(await runBalsa(["backup"])).toMatchObject({ code: 2 });

@@ -125,7 +125,7 @@ test("a cluster is backed up all the time, and restored to any moment", async ()
   const damaged = await runBalsa(["backup-check", place, ...secret]);
   expect(damaged).toMatchObject({ code: 1, stdout: "" });
   expect(damaged.stderr).toContain(" is damaged");
-}, 120_000);
+}, 300_000);
 
 test("an element served to a blocked client is in no restored list", async () => {
   const place = `file://${join(directory, "workers")}`;
@@ -150,7 +150,7 @@ test("an element served to a blocked client is in no restored list", async () =>
   const { code, stderr } = await runBalsa(["restore", place, ...into]);
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
   expect(await (await serve("unblocked")).call("LRANGE", "jobs", "0", "-1")).toEqual(["second"]);
-}, 60_000);
+}, 300_000);
 
 test("an incomplete location is refused with a one-line error", async () => {
   for (const place of ["s3://", "s3:/bucket", "file://directory"]) {

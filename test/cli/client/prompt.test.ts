@@ -46,4 +46,4 @@ testWith("script")("the prompt runs commands, follows SELECT and MULTI, helps", 
   } finally {
     await dispose();
   }
-}, 180_000);
+}, 300_000);

@@ -44,7 +44,7 @@ describe("balsa dev", () => {
         await dev.server.stop();
       }
     },
-    180_000,
+    300_000,
   );
 
   test(
@@ -74,7 +74,7 @@ describe("balsa dev", () => {
         second.balsa.kill("SIGTERM");
         expect((await second.balsa.ended).code).toBe(0);
       }),
-    180_000,
+    300_000,
   );
 
   test(
@@ -106,7 +106,7 @@ describe("balsa dev", () => {
         expect(code).toBe(0);
         expect(stdout).toContain("stopping 2 nodes");
       }),
-    180_000,
+    300_000,
   );
 
   test("its nodes stop when it is killed", () =>
@@ -142,6 +142,6 @@ describe("balsa dev", () => {
         expect(stderr).toContain(`balsa: b (127.0.0.1:${port + 1}) did not start: exit code 1`);
         expect(stderr).toMatch(/^b \| .* error .*127.0.0.1:\d+/m);
       }),
-    180_000,
+    300_000,
   );
 });

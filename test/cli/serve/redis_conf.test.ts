@@ -43,7 +43,7 @@ testOnPosix("the Unix socket and the limits of a redis.conf take effect", async 
   client.close();
   await server.stop();
   expect(existsSync(path)).toBe(false);
-}, 180_000);
+}, 300_000);
 
 /** The reply to a request on a Unix socket. */
 function ask(path: string, request: string): Promise<string> {
@@ -75,7 +75,7 @@ withSecondAddress(
     const { code } = await server.stop();
     if (IS_POSIX) expect(code).toBe(0);
   },
-  180_000,
+  300_000,
 );
 
 test("a disabled or renamed command is unreachable until the setting is removed", async () => {
@@ -105,4 +105,4 @@ test("a disabled or renamed command is unreachable until the setting is removed"
   expect(await run("DBSIZE")).toBe("0");
   client.close();
   await again.stop();
-}, 180_000);
+}, 300_000);

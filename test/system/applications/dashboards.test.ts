@@ -144,7 +144,7 @@ test(
     expect(Number(alone?.master_link_down_since_seconds)).toBeWithin(0, 60);
     await cluster.kill();
   },
-  120_000,
+  300_000,
 );
 
 test("the link of a follower stays up while its disk is behind the leader's", async () => {

@@ -74,7 +74,7 @@ test("a restore accepts the directory of a node that has never had a cluster", a
   node.start();
   await node.ready();
   expect(await node.command("GET", "owner")).toBe("lost");
-}, 60_000);
+}, 300_000);
 
 test("a cluster that began empty stops when the share appears, until it is resumed", async () => {
   const { node, place } = await lostNode();
@@ -91,7 +91,7 @@ test("a cluster that began empty stops when the share appears, until it is resum
   expect(await runBalsa(["resume", "-p", `${node.port}`])).toMatchObject({ code: 0 });
   await mount(node, share, place);
   expect(await read()).toBe("new");
-}, 60_000);
+}, 300_000);
 
 test("a cluster keeps serving beside the backup of one that was lost after its start", async () => {
   const { node, place } = await lostNode();
@@ -100,4 +100,4 @@ test("a cluster keeps serving beside the backup of one that was lost after its s
   await mount(node, (await lostNode()).place, place);
   expect(await node.command("GET", "owner")).toBe("new");
   expect(node.output).not.toContain("stopped serving");
-}, 60_000);
+}, 300_000);

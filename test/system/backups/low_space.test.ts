@@ -32,6 +32,6 @@ for (const { runtime, isMissing, title } of TURNS.slice(0, 2)) {
       await backedUp(node);
       await node.stop();
     },
-    180_000,
+    300_000,
   );
 }

@@ -188,7 +188,7 @@ describe("ACL as redis-server has it", () => {
     test(name.toLowerCase(), async () => {
       const [balsa, redis] = await Promise.all([startBalsa({ http: false }), startRedis()]);
       await compareConversations([balsa.port], redis.port, script, mask);
-    }, 180_000);
+    }, 300_000);
   }
 });
 
@@ -245,7 +245,7 @@ describe("users", () => {
         expect(readFileSync(`${data}/${name}`, "latin1")).not.toInclude(">open");
       }
     }
-  }, 120_000);
+  }, 300_000);
 
   test(
     "the command inside IDEMPOTENT is checked, and puts no password in the log",
@@ -266,7 +266,7 @@ describe("users", () => {
       user.close();
       await server.stop();
     },
-    180_000,
+    300_000,
   );
 });
 
@@ -327,5 +327,5 @@ describe("users over HTTP", () => {
     expect(await run(as("x"), "PING")).toBe("PONG");
     stream.close();
     await server.stop();
-  }, 180_000);
+  }, 300_000);
 });

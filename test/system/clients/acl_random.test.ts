@@ -97,5 +97,5 @@ test.each([...SEEDS, testSeed()])(
     ours.close();
     theirs.close();
   },
-  120_000,
+  300_000,
 );

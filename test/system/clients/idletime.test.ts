@@ -79,4 +79,4 @@ test("a sample is a use of the destinations of its rules", async () => {
   expect(await client.command("OBJECT", "IDLETIME", "other")).toBeGreaterThan(50_000);
   client.close();
   await server.stop();
-}, 120_000);
+}, 300_000);

@@ -40,7 +40,7 @@ test("timeout: an idle client is closed, a busy one is not", async () => {
   expect(await busy.command("CONFIG", "GET", "timeout")).toEqual(["timeout", "1"]);
   busy.close();
   await server.stop();
-}, 180_000);
+}, 300_000);
 
 test("timeout spares a monitor, a slow upload, and a client that was blocked just now", async () => {
   const server = await startBalsa({ http: false });
@@ -96,7 +96,7 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
     }
     reader.close();
     expect((await again.stop()).code).toBe(0);
-  }, 180_000);
+  }, 300_000);
 }
 
 test("SHUTDOWN ends the process with exit code 0", async () => {
@@ -121,4 +121,4 @@ test("idle clients do not delay a stop by SIGTERM", async () => {
   await fetch(`http://127.0.0.1:${server.httpPort}/health`);
   expect(await server.stop()).toEqual({ code: 0, signal: null });
   for (const client of clients) await client.whenClosed();
-}, 180_000);
+}, 300_000);

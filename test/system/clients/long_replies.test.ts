@@ -70,7 +70,7 @@ test("a reply of some hundred megabytes comes whole, and costs little memory", a
   expect((await answerTo(server, mget(count))).bytes).toBe(bytesOf(count));
   expect(peakBytes(server) - before).toBeLessThan(150 * MIB);
   await server.stop();
-}, 180_000);
+}, 300_000);
 
 test("a reply above the size limit is refused before its first byte", async () => {
   const sort = ["SORT", "ones", "BY", "nosort", "GET", "v:*"];

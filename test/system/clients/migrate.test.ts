@@ -323,7 +323,7 @@ test("large values and many keys, with connections that are kept for a while", a
   expect(await there.command("DBSIZE")).toBe(20_000);
   expect(Number(await cached())).toBeGreaterThan(0);
   await until(async () => await cached() === "0", "the connections to be closed", 15_000);
-}, 180_000);
+}, 300_000);
 
 test("a connection that the target has closed is reopened", async () => {
   await empty();
@@ -358,4 +358,4 @@ test("from a follower, and a client that goes away", async () => {
   );
   leader.close();
   await cluster.kill();
-}, 180_000);
+}, 300_000);

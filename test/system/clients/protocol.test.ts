@@ -54,7 +54,7 @@ for (const testCase of PROTOCOL_CASES) {
     const expected = await answers(redis.port, testCase);
     expect(expected).not.toContain("(and ");
     expect(await answers(balsa.port, testCase)).toBe(expected);
-  }, 180_000);
+  }, 300_000);
 }
 
 // redis-server 8.8 goes on waiting for its end.
@@ -143,7 +143,7 @@ test("a client that requests much and never reads is throttled", async () => {
   }
   slow.close();
   writer.close();
-}, 180_000);
+}, 300_000);
 
 test("clients that never finish their request and go leave nothing behind", async () => {
   const probe = await RespClient.open(balsa.port);
@@ -160,7 +160,7 @@ test("clients that never finish their request and go leave nothing behind", asyn
   expect(await probe.command("EXISTS", "a")).toBe(0);
   expect(residentBytes(balsa.pid) - before).toBeLessThan(400 * MIB);
   probe.close();
-}, 180_000);
+}, 300_000);
 
 testWhere(RUNS_ALL, "BALSA_TEST_ALL=1")(
   "a request that grows without end is cut off",
@@ -172,5 +172,5 @@ testWhere(RUNS_ALL, "BALSA_TEST_ALL=1")(
     expect(client.closed).toBe(true);
     expect(residentBytes(balsa.pid)).toBeLessThan(2200 * MIB);
   },
-  120_000,
+  300_000,
 );

@@ -178,7 +178,7 @@ test("a script's calls are not counted on other nodes, or in a replay", async ()
   await until(async () => await again.command("GET", "n") === "1", "the state", 60_000);
   expect(await again.command("INFO", "commandstats")).not.toContain("cmdstat_incr");
   again.close();
-}, 180_000);
+}, 300_000);
 
 test("a script that is rerun because it read an expired key is counted once", async () => {
   const client = await RespClient.open(trio.balsa.port);

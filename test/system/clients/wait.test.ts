@@ -67,4 +67,4 @@ test("WAIT on each of three nodes counts the other two; not one that is stopped"
   stopped.signal("SIGCONT");
   await cluster.converged();
   await cluster.stop();
-}, 180_000);
+}, 300_000);

@@ -61,7 +61,7 @@ test("CONFIG REWRITE puts what CONFIG SET has changed into the file of --config"
     .toEqual(["maxclients", "70", "notify-keyspace-events", "AKE", "timeout", "9"]);
   next.close();
   await other.stop();
-}, 180_000);
+}, 300_000);
 
 test("CONFIG REWRITE without a configuration file says that it needs one", async () => {
   const server = await startBalsa({ http: false });
@@ -71,4 +71,4 @@ test("CONFIG REWRITE without a configuration file says that it needs one", async
   expect((reply as RespError).text).toStartWith("ERR The server is running without a config file");
   client.close();
   await server.stop();
-}, 180_000);
+}, 300_000);

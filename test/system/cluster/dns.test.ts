@@ -49,7 +49,7 @@ test(
     await second.stop();
     dns.stop();
   },
-  120_000,
+  300_000,
 );
 
 test("a node joins where SRV records say; the name of another cluster founds none", async () => {
@@ -73,7 +73,7 @@ test("a node joins where SRV records say; the name of another cluster founds non
   await fourth.stop();
   await cluster.stop();
   dns.stop();
-}, 120_000);
+}, 300_000);
 
 test("a cluster lives on IPv6 addresses, and shows them in brackets", async () => {
   const ports: number[] = [];
@@ -96,4 +96,4 @@ test("a cluster lives on IPv6 addresses, and shows them in brackets", async () =
   const reply = await runBalsa(["cli", "-u", `redis://[::1]:${ports[2]}`, "SET", "a", "1"]);
   expect(reply.stdout).toBe("OK\n");
   await cluster.stop();
-}, 120_000);
+}, 300_000);

@@ -11,7 +11,7 @@ import { TestCluster } from "./cluster.ts";
 
 afterEach(cleanupAll);
 
-const TIMEOUT_MS = 120_000;
+const TIMEOUT_MS = 300_000;
 
 test("--log-level and --log-format choose the lines of the log, and their form", async () => {
   const levelsOf = async (level: string) => {

@@ -47,7 +47,7 @@ test("a node joins only with a credential that gives clients full access", async
     // Only the stranger is reported, although the second node tries several secrets too.
     expect((first.output + second.output).match(/peer refused.*secret/g)).toHaveLength(1);
   }));
-}, 60_000);
+}, 300_000);
 
 test(
   "members stay together when passwords change, and a former password admits nobody",
@@ -74,7 +74,7 @@ test(
     second.start();
     expect(await read(second, "newest")).toBe("v");
   },
-  60_000,
+  300_000,
 );
 
 test("a removed replica serves no data, even after a restart without its cluster", async () => {
@@ -98,4 +98,4 @@ test("a removed replica serves no data, even after a restart without its cluster
   for (const path of ["/get/k", "/changes"]) {
     expect((await fetch(`http://127.0.0.1:${httpPort}${path}`)).status).toBe(503);
   }
-}, 60_000);
+}, 300_000);

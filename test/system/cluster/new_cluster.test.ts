@@ -35,4 +35,4 @@ test("a command of a later version waits for the first leader, as other writes d
     return (await client.pipeline(lines.map((line) => line.split(" ")))).map(textOf);
   }));
   expect(replies).toEqual(nodes.map(() => ["OK", 1, "OK"]));
-}, 60_000);
+}, 300_000);

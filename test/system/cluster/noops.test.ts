@@ -79,7 +79,7 @@ test("no-op writes add no log entry on any node, and see the writes of others", 
     if (i % 2 !== 0) expect(await writer.command("SET", "lock", "w", "NX")).toBe("OK");
   }
   await cluster.kill();
-}, 120_000);
+}, 300_000);
 
 test("no-op writes among other pipelined writes are answered in order, as in Redis", async () => {
   const servers = await Promise.all([startBalsa({ http: false }), startRedis()]);
@@ -105,4 +105,4 @@ test("no-op writes among other pipelined writes are answered in order, as in Red
   }));
   expect(ours).toEqual(theirs);
   await Promise.all(servers.map((server) => server.stop()));
-}, 180_000);
+}, 300_000);

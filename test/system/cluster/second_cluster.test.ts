@@ -106,7 +106,7 @@ test("a first node without its disk joins, or stops for good if it was written t
   await holds(others[0], "old");
   expect(await first.command("GET", "lock")).toBe("new");
   expect((await runBalsa(["resume", "-p", `${first.port}`])).code).toBe(1);
-}, 120_000);
+}, 300_000);
 
 test(
   "a local first node without its disk founds a cluster immediately, and then joins",
@@ -118,7 +118,7 @@ test(
     await holds(first, "old");
     expect(first.output.slice(length)).toMatch(/cluster founded[^]*resetting the unused node/);
   },
-  120_000,
+  300_000,
 );
 
 test("a recovery or a restore replaces a cluster that is down, but none that serves", async () => {
@@ -161,7 +161,7 @@ test("a recovery or a restore replaces a cluster that is down, but none that ser
   await others[0].wipe();
   await serve(others[0]);
   await holds(others[0], "old");
-}, 120_000);
+}, 300_000);
 
 test(
   "of two clusters under one DNS name the younger stops, and its empty nodes rejoin",
@@ -203,7 +203,7 @@ test(
     await kill(...nodes);
     dns.stop();
   },
-  120_000,
+  300_000,
 );
 
 test("another cluster with the same secret may reuse a member's address", async () => {
@@ -221,7 +221,7 @@ test("another cluster with the same secret may reuse a member's address", async 
   await serve(...others);
   await Promise.all([holds(others[0], "old"), holds(first, "other")]);
   expect([first, ...others].map(({ output }) => output).join()).not.toContain("stopped serving");
-}, 120_000);
+}, 300_000);
 
 test("nodes found no empty cluster while the backup location holds a lost one", async () => {
   const place = join(scratchDirectory(), "backups");
@@ -268,4 +268,4 @@ test("nodes found no empty cluster while the backup location holds a lost one", 
   const client = await lost.client();
   const replies = await client.pipeline([["RAFT.CLUSTER", "RESUME"], ["SET", "lock", "new"]]);
   expect(replies).toEqual([id, "OK"]);
-}, 120_000);
+}, 300_000);

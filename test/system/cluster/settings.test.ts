@@ -51,7 +51,7 @@ describe("a value of CONFIG SET", () => {
     expect(String(await run(server.port, "INFO commandstats")))
       .toContain("cmdstat_config|set:calls=1,");
     await server.stop();
-  }, 60_000);
+  }, 300_000);
 
   test("can be given at startup, until CONFIG SET overrides it", async () => {
     const args = ["--notify-keyspace-events", "Egx", "--maxmemory", "0", "--loglevel", "warning"];
@@ -74,7 +74,7 @@ describe("a value of CONFIG SET", () => {
     // `--loglevel warning` would suppress these messages.
     expect(server.output()).toMatch(/ info {2}/);
     await server.stop();
-  }, 60_000);
+  }, 300_000);
 
   test("takes effect within its transaction", async () => {
     const server = await startBalsa({ http: false });
@@ -86,7 +86,7 @@ describe("a value of CONFIG SET", () => {
     expect(await client.command("EXEC")).toEqual(["OK", "OK", ["slowlog-max-len", "5"]]);
     client.close();
     await server.stop();
-  }, 60_000);
+  }, 300_000);
 
   test("reaches all nodes, including those that join later", async () => {
     const cluster = await TestCluster.start();
@@ -114,7 +114,7 @@ describe("a value of CONFIG SET", () => {
       expect(await run(port, "PING", "secret")).toBe("PONG");
     }
     await cluster.kill();
-  }, 120_000);
+  }, 300_000);
 
   test("of the password survives a restart with another one", async () => {
     const flags = { http: false, args: ["--password", "first"] };
@@ -137,5 +137,5 @@ describe("a value of CONFIG SET", () => {
     expect(await run(server.port, `CONFIG SET requirepass ${hash}`)).toBe("OK");
     expect(await run(server.port, "PING", "second")).toBe("PONG");
     await server.stop();
-  }, 60_000);
+  }, 300_000);
 });

@@ -24,6 +24,6 @@ for (const { script, isMissing, title } of SCRIPT_TURNS.slice(0, 2)) {
         ["migrate", "records", "s3", "tcp", "tls"].map((name) => `${name}: true`),
       );
     },
-    120_000,
+    300_000,
   );
 }

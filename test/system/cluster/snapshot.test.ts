@@ -125,7 +125,7 @@ test("a follower that was away past the purge catches up, and a new node joins",
   );
   for (const stream of streams) expect(stream).toEqual(streams[0]);
   await expectEqual(cluster);
-}, 180_000);
+}, 300_000);
 
 test("RAFT.SNAPSHOT takes one now and purges the log up to it", async () => {
   const cluster = await TestCluster.start({ nodes: 1 });
@@ -140,7 +140,7 @@ test("RAFT.SNAPSHOT takes one now and purges the log up to it", async () => {
   await node.ready();
   expect(await node.command("GET", "key:19")).toBe(VALUE);
   await cluster.stop();
-}, 180_000);
+}, 300_000);
 
 test("with backups, RAFT.SNAPSHOT purges all but the backup's last entry", async () => {
   const url = `file://${scratchDirectory()}`;
@@ -157,7 +157,7 @@ test("with backups, RAFT.SNAPSHOT purges all but the backup's last entry", async
   await backedUp(node);
   expect(await restoredKeys(url)).toEqual(["before", "later"]);
   await cluster.stop();
-}, 180_000);
+}, 300_000);
 
 test("senders that are killed amid a transfer lose nothing", async () => {
   const { cluster, leader, follower } = await three({ ...ENV, BALSA_TEST_CRASH: "send_half" });
@@ -173,7 +173,7 @@ test("senders that are killed amid a transfer lose nothing", async () => {
   await cluster.converged();
   expect(await follower.command("GET", "last")).toBe("acknowledged");
   await expectEqual(cluster);
-}, 180_000);
+}, 300_000);
 
 test("a part of a snapshot that is damaged where it was received is sent again", async () => {
   const { cluster, leader, follower } = await three(ENV);
@@ -191,7 +191,7 @@ test("a part of a snapshot that is damaged where it was received is sent again",
     expect(follower.output).toContain("received snapshot is damaged");
   }
   await expectEqual(cluster);
-}, 180_000);
+}, 300_000);
 
 test("in-flight commands that a snapshot covers are answered as unknown", async () => {
   const { cluster, leader, follower } = await three(ENV);
@@ -214,7 +214,7 @@ test("in-flight commands that a snapshot covers are answered as unknown", async 
   expect(counter).toBeLessThanOrEqual(counts.length + unknown.length);
   await follower.command("INCR", "counter");
   await expectEqual(cluster);
-}, 180_000);
+}, 300_000);
 
 function isError(reply: Decoded, code: string): boolean {
   return reply instanceof RespError && reply.text.startsWith(`${code} `);

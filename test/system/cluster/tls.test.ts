@@ -104,7 +104,7 @@ for (const { runtime, isMissing, title } of TURNS) {
     expect(await client.exists("key")).toBe(1);
     client.disconnect();
     await server.stop();
-  }, 60_000);
+  }, 300_000);
 }
 
 test(
@@ -124,7 +124,7 @@ test(
     expect((await runBalsa(status)).code).toBe(0);
     await server.stop();
   },
-  180_000,
+  300_000,
 );
 
 for (const { runtime, isMissing, title } of TURNS) {
@@ -156,7 +156,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(curl.stdout).toBe(code === 0 ? '{"result":"PONG"}' : "");
     }
     await server.stop();
-  }, 60_000);
+  }, 300_000);
 }
 
 test("with --port 0 a node takes no clients without TLS", async () => {
@@ -171,7 +171,7 @@ test("with --port 0 a node takes no clients without TLS", async () => {
   expect(told.stdout).toBe(`127.0.0.1\n${port}\n`);
   expect((await runBalsa([...cli, "CONFIG", "GET", "port"])).stdout).toBe("port\n0\n");
   await server.stop();
-}, 60_000);
+}, 300_000);
 
 test("openssl accepts the certificates of balsa certs", async () => {
   const made = await TestCertificates.make("a.internal", "b.internal");
@@ -187,4 +187,4 @@ test("openssl accepts the certificates of balsa certs", async () => {
   const run = spawnSync("openssl", words, { encoding: "utf8", input: "PING\r\nQUIT\r\n" });
   expect(run.stdout).toBe("+PONG\r\n+OK\r\n");
   await server.stop();
-}, 180_000);
+}, 300_000);

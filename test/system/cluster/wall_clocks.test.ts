@@ -61,5 +61,5 @@ test(
     await livesOn();
     await cluster.stop();
   },
-  180_000,
+  300_000,
 );

@@ -65,7 +65,7 @@ test("of two lone nodes with --join, one stops when it finds the other", async (
   await restart(b, ...flags);
   expect(await b.command("INCR", "n")).toMatchObject(REFUSED);
   expect(await a.command("INCR", "n")).toBe(4);
-}, 120_000);
+}, 300_000);
 
 test("nodes do not share an address, and a wrong one is reported", async () => {
   const [a, b, c] = [await newNode(), await newNode(), await newNode()];
@@ -87,4 +87,4 @@ test("nodes do not share an address, and a wrong one is reported", async () => {
   await restart(b, ...flags, "--advertise", a.address);
   expect(await remedyOf(a, "address_unreachable", "answers there")).toContain("--advertise");
   expect(JSON.stringify(await a.command("RAFT.NODE", "LIST"))).toContain(b.address);
-}, 120_000);
+}, 300_000);

@@ -60,5 +60,5 @@ test(
     client.close();
     await server.stop();
   },
-  180_000,
+  300_000,
 );

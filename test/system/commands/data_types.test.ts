@@ -62,7 +62,7 @@ test("nodes on two runtimes agree, also after a crash", async () => {
   await cluster.leader();
   for (const node of others) expect(await askAll(node.port, READS)).toEqual(expected);
   await Promise.all(cluster.nodes.map((node) => node.kill9()));
-}, 120_000);
+}, 300_000);
 
 test("export, import, verify and salvage keep them", async () => {
   const server = await startBalsa();
@@ -88,7 +88,7 @@ test("export, import, verify and salvage keep them", async () => {
   const salvaged = await startBalsa({ data, http: false });
   expect(await askAll(salvaged.port, READS)).toEqual(expected);
   await salvaged.kill9();
-}, 120_000);
+}, 300_000);
 
 testWithServer("REDIS8")(
   "redis-server loads exported arrays, and its own are imported",
@@ -107,7 +107,7 @@ testWithServer("REDIS8")(
     expect(await askAll(server.port, reads)).toEqual(expected);
     await Promise.all([server.kill9(), redis.kill9()]);
   },
-  60_000,
+  300_000,
 );
 
 test("long queries, transactions, scripts, permissions, events, expiry and eviction", async () => {
@@ -158,4 +158,4 @@ test("long queries, transactions, scripts, permissions, events, expiry and evict
   expect(await run("TS.QUERYINDEX l=v")).toEqual([]);
   for (const each of [client, other, listener]) each.close();
   await server.kill9();
-}, 120_000);
+}, 300_000);

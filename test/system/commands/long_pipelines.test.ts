@@ -33,11 +33,11 @@ test("a long pipeline is answered completely and in order beside other clients",
   const server = await startBalsa({ http: false });
   await flood(server.port);
   await server.stop();
-}, 60_000);
+}, 300_000);
 
 test("the same at a follower", async () => {
   const cluster = await TestCluster.start();
   const [follower] = await cluster.followers();
   await flood(follower.port);
   await cluster.stop();
-}, 120_000);
+}, 300_000);

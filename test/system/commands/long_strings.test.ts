@@ -10,11 +10,11 @@ let cluster: TestCluster;
 
 beforeAll(async () => {
   cluster = await TestCluster.start();
-}, 180_000);
+}, 300_000);
 afterAll(async () => {
   await cluster.kill();
   cleanupAll();
-}, 180_000);
+}, 300_000);
 
 test("a long string is the same on all nodes, and after a restart", async () => {
   const [follower] = await cluster.followers();
@@ -41,4 +41,4 @@ test("a long string is the same on all nodes, and after a restart", async () => 
   }
   await cluster.stop();
   expect(equalStates(cluster.nodes).rows).toBeGreaterThan(90);
-}, 180_000);
+}, 300_000);

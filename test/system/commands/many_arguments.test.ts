@@ -138,7 +138,7 @@ describe("deno with a small stack", () => {
   let balsa: Server;
   beforeAll(async () => {
     balsa = await startBalsa({ runtime: "deno", http: false, env: SMALL_STACK });
-  }, 120_000);
+  }, 300_000);
   afterAll(() => balsa.stop());
 
   test("the lists are too long for the arguments of a call", () => {
@@ -175,7 +175,7 @@ for (const { runtime, title, isMissing } of [DENO, ...TURNS.filter((t) => t.runt
     let balsa: Server;
     beforeAll(async () => {
       balsa = await startBalsa({ runtime, http: false });
-    }, 120_000);
+    }, 300_000);
     afterAll(() => balsa.stop());
 
     test("deep nesting is answered", async () => {

@@ -36,4 +36,4 @@ test("pipelined commands run in order, and the writes share a few entries", asyn
   expect([await client.read(), await client.read(), await client.read()]).toEqual(["OK", "OK", 1]);
   for (const each of [client, subscriber]) each.close();
   await server.stop();
-}, 120_000);
+}, 300_000);

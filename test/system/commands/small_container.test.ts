@@ -36,4 +36,4 @@ test.skipIf(lacking !== "")(`Deno takes 200 MB of values in ${LIMIT_MB} MB${reas
   removeGroup(group.path);
   expect({ kills, code, requests: taken?.requests, errors: taken?.errors })
     .toEqual({ kills: 0, code: 0, requests: KEYS, errors: 0 });
-}, 120_000);
+}, 300_000);

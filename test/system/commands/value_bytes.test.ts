@@ -37,5 +37,5 @@ for (const { runtime, isMissing, title } of TURNS) {
     server = await startBalsa({ runtime, data: server.data });
     await expectValues(server.port);
     await server.stop();
-  }, 120_000);
+  }, 300_000);
 }

@@ -126,7 +126,7 @@ test("a changed file applies locally without a majority, and later on all nodes"
   }
   await cluster.converged();
   await cluster.stop();
-}, 120_000);
+}, 300_000);
 
 test("an ACL file may be in UTF-16", async () => {
   const file = fileWith("");

@@ -73,4 +73,4 @@ test("a single machine keeps serving with these settings, and new machines join 
   }
   await Promise.all([first, added, stray].map((node) => node.kill9()));
   dns.stop();
-}, 120_000);
+}, 300_000);

@@ -126,7 +126,7 @@ testWhere(IS_LINUX, "Linux")("a further shard joins by the steps that init print
   await Promise.all([first.kill9(), proxy.kill9()]);
   await startProxy();
   expect(await (await connect(password)).command("MGET", "a", "b")).toEqual(["3", "4"]);
-}, 120_000);
+}, 300_000);
 
 testWhere(IS_LINUX && serverPath("PROMTOOL") !== "", "Linux and PROMTOOL")(
   "Prometheus scrapes the node and the proxy, and has data for each panel of the dashboard",
@@ -168,5 +168,5 @@ testWhere(IS_LINUX && serverPath("PROMTOOL") !== "", "Linux and PROMTOOL")(
     // A single node has no peers.
     expect(empty).toEqual(["Replication lag, entries"]);
   },
-  120_000,
+  300_000,
 );

@@ -30,7 +30,7 @@ test.each([
   if (shell === "npm") expect(code).toBe(0);
   await running.waitFor(/info +stopped/);
   expect(status).toBe(200);
-}, 120_000);
+}, 300_000);
 
 test("on Windows, the launcher leaves Ctrl-C to the console, and waits for Bun", async () => {
   const windows = 'Object.defineProperty(process, "platform", { value: "win32" });' +

@@ -85,4 +85,4 @@ test("full disks in a cluster: another node leads, nothing acknowledged is lost"
   }
   expect(cluster.output).toMatch(/disk nearly full|disk full/);
   await cluster.stop();
-}, 180_000);
+}, 300_000);

@@ -45,4 +45,4 @@ test("the log is compacted under sustained writes, and they go on", async () => 
   expect(keys.filter((key, at) => values[at] !== last.get(key))).toEqual([]);
   reader.close();
   await again.stop();
-}, 120_000);
+}, 300_000);

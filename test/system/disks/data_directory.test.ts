@@ -52,7 +52,7 @@ testOnAll("each runtime reads the directory that the other runtimes wrote", asyn
     if (turn % 2 === 0) await server.stop();
     else await server.kill9();
   }
-}, 120_000);
+}, 300_000);
 
 testWith("sqlite3")(
   "sqlite3 shows the keys in plain tables while the server runs",
@@ -174,7 +174,7 @@ test("another program's transaction on state.db delays the node, but stops neith
   other.close();
   client.close();
   await server.stop();
-}, 120_000);
+}, 300_000);
 
 test("no file in an existing directory is readable by others, even from earlier runs", async () => {
   const data = join(scratchDirectory(), "data");

@@ -83,7 +83,7 @@ test(
     reader.close();
     expect((await again.stop()).code).toBe(0);
   },
-  120_000,
+  300_000,
 );
 
 const VALUE = "x".repeat(100_000);
@@ -127,7 +127,7 @@ test("a node killed on a full disk starts there, serves reads, and can be emptie
   await until(isWritable, "room where the data was");
   reader.close();
   expect((await again.stop()).code).toBe(0);
-}, 120_000);
+}, 300_000);
 
 test("a client that has filled a disk makes space by deleting, also within MULTI", async () => {
   const disk = smallDisk();
@@ -150,7 +150,7 @@ test("a client that has filled a disk makes space by deleting, also within MULTI
   await until(isWritable, "room where the data was");
   client.close();
   await server.kill9();
-}, 120_000);
+}, 300_000);
 
 test("many clients at once fill a disk no further than their deletions need", async () => {
   const disk = smallDisk();
@@ -172,7 +172,7 @@ test("many clients at once fill a disk no further than their deletions need", as
   await until(isWritable, "room where the data was");
   for (const each of clients) each.close();
   expect((await server.stop()).code).toBe(0);
-}, 120_000);
+}, 300_000);
 
 test("a value that the disk has no space for is refused, and nothing else is", async () => {
   const disk = smallDisk();
@@ -188,7 +188,7 @@ test("a value that the disk has no space for is refused, and nothing else is", a
   client.close();
   other.close();
   expect((await server.stop()).code).toBe(0);
-}, 120_000);
+}, 300_000);
 
 test("copies that state.db has no space for can be deleted, and then there is space", async () => {
   const disk = smallDisk();
@@ -202,4 +202,4 @@ test("copies that state.db has no space for can be deleted, and then there is sp
   await until(isWritable, "room where the data was", SPACE_MS);
   client.close();
   expect((await server.stop()).code).toBe(0);
-}, 120_000);
+}, 300_000);

@@ -39,7 +39,7 @@ for (const [{ runtime, isMissing, title }, writer] of CASES) {
     const result = repliesBeforeSync(parseStrace(readFileSync(trace, "latin1")), LOG);
     expect(result.early).toEqual([]);
     expect(result.replies).toBeGreaterThanOrEqual(COMMANDS + 1);
-  }, 120_000);
+  }, 300_000);
 }
 
 const SOCKET = "9<TCP:[127.0.0.1:7991->127.0.0.1:48300]>";

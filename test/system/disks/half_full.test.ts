@@ -86,7 +86,7 @@ test(
     await cluster.converged();
     await cluster.kill();
   },
-  180_000,
+  300_000,
 );
 
 test("a node whose disk is 60 % full is backed up while clients write", async () => {
@@ -112,7 +112,7 @@ test("a node whose disk is 60 % full is backed up while clients write", async ()
   expect(await balsa("backup-check", file)).toMatchObject({ code: 0 });
   expect((await restoredKeys(url)).length).toBe(KEYS + 1);
   await cluster.kill();
-}, 180_000);
+}, 300_000);
 
 test("a backup that is read too slowly is aborted before writes are refused", async () => {
   const cluster = await TestCluster.start({
@@ -131,4 +131,4 @@ test("a backup that is read too slowly is aborted before writes are refused", as
   expect(refusal instanceof RespError && refusal.text).toContain("lack of disk space");
   expect(await node.command("RAFT.BACKUP", await open(), "0")).toStartWith("balsa backup 1");
   await cluster.kill();
-}, 180_000);
+}, 300_000);

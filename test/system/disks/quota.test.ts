@@ -60,7 +60,7 @@ testWithStrace(
     client.close();
     expect((await server.stop()).code).toBe(0);
   },
-  180_000,
+  300_000,
 );
 
 testWithStrace(
@@ -75,7 +75,7 @@ testWithStrace(
     client.close();
     expect((await server.stop()).code).toBe(0);
   },
-  180_000,
+  300_000,
 );
 
 testWithStrace("an I/O error after a used-up quota stops the node", async () => {
@@ -88,4 +88,4 @@ testWithStrace("an I/O error after a used-up quota stops the node", async () => 
   await expect(untilWritable(client)).rejects.toThrow("The connection was closed");
   expect((await server.exited).code).toBe(1);
   expect(server.output()).toMatch(/log\.db: disk I\/O error/);
-}, 180_000);
+}, 300_000);

@@ -94,7 +94,7 @@ test("a full disk affects only its node, which recovers when space is freed", as
   await allTakeData([...others, await full.client()]);
   await cluster.converged();
   await cluster.kill();
-}, 120_000);
+}, 300_000);
 
 test("with all disks full the leader stays, and clients can make space", async () => {
   const volumes = await startOnVolumes();
@@ -123,7 +123,7 @@ test("with all disks full the leader stays, and clients can make space", async (
   await allTakeData(clients);
   await cluster.converged();
   await cluster.kill();
-}, 120_000);
+}, 300_000);
 
 test(
   "concurrent writes on all nodes leave each disk the space that deletions need",
@@ -149,5 +149,5 @@ test(
     for (const each of volumes.clients) each.close();
     await cluster.stop();
   },
-  120_000,
+  300_000,
 );

@@ -38,7 +38,7 @@ test("a node without space for the snapshot joins once there is some", async () 
   await cluster.converged();
   expect(await node.command("DBSIZE")).toBe(KEYS);
   await cluster.kill();
-}, 180_000);
+}, 300_000);
 
 test("RAFT.SNAPSHOT needs no space for a copy of the data", async () => {
   const disk = smallDisk();
@@ -55,4 +55,4 @@ test("RAFT.SNAPSHOT needs no space for a copy of the data", async () => {
   expect(await node.command("RAFT.SNAPSHOT")).toBeGreaterThan(80);
   expect(await node.command("DBSIZE")).toBe(80);
   await cluster.kill();
-}, 180_000);
+}, 300_000);

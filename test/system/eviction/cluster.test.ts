@@ -9,11 +9,11 @@ let cluster: TestCluster;
 
 beforeAll(async () => {
   cluster = await TestCluster.start();
-}, 180_000);
+}, 300_000);
 afterAll(async () => {
   await cluster.kill();
   cleanupAll();
-}, 180_000);
+}, 300_000);
 
 test("keys that clients read on followers stay, and all nodes have the same data", async () => {
   const clients = await Promise.all(cluster.nodes.map(({ port }) => RespClient.open(port)));
@@ -48,4 +48,4 @@ test("keys that clients read on followers stay, and all nodes have the same data
   for (const client of clients) client.close();
   await cluster.stop();
   expect(equalStates(cluster.nodes)).toBeDefined();
-}, 120_000);
+}, 300_000);

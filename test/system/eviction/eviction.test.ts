@@ -56,7 +56,7 @@ test("each policy makes space, and writes are never refused", async () => {
     expect(await size()).toBeLessThan(750);
     await client.command("FLUSHALL");
   }
-}, 180_000);
+}, 300_000);
 
 test("keys without expiry stay with volatile policies, and then writes are refused", async () => {
   await configure("maxmemory 1mb maxmemory-policy volatile-lru");
@@ -89,7 +89,7 @@ test("lru, lfu, lrm and ttl each keep what they should", async () => {
       expect(await client.command("EXISTS", "late:0")).toBe(1);
     } else expect([policy, kept >= 95]).toEqual([policy, true]);
   }
-}, 180_000);
+}, 300_000);
 
 test("an evicted key is announced, and MULTI and scripts make space, too", async () => {
   const listener = await RespClient.open(balsa.port);
@@ -183,7 +183,7 @@ test("--db gives databases limits and policies of their own", async () => {
     client = one;
     await server.stop();
   }
-}, 180_000);
+}, 300_000);
 
 test("a wrong --db is refused with the reason", async () => {
   for (
@@ -200,4 +200,4 @@ test("a wrong --db is refused with the reason", async () => {
     const started = startBalsa({ http: false, args: ["--db", value] });
     expect(await started.then(() => "", String)).toContain(reason.replace(/argument\S* /, ""));
   }
-}, 180_000);
+}, 300_000);

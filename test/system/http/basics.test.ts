@@ -16,7 +16,7 @@ describeWith("curl")("HTTP with curl", () => {
   let server: Server;
   beforeAll(async () => {
     server = await startBalsa({ data, args: ["--token", TOKEN] });
-  }, 180_000);
+  }, 300_000);
   afterAll(() => server.stop());
 
   /** Runs curl. `path` is appended to the listener's address. */
@@ -88,7 +88,7 @@ describeWith("curl")("HTTP with curl", () => {
     expect(put.json()).toEqual({ result: "OK" });
     expect(digest(await value("big2"))).toBe(digest(big));
     await curl("/del/big/big2", ...BEARER);
-  }, 180_000);
+  }, 300_000);
 
   test("a body over the limit is refused, and the key stays as it was", async () => {
     const path = `${scratch}/too_big`;
@@ -103,7 +103,7 @@ describeWith("curl")("HTTP with curl", () => {
       });
     }
     expect((await value("limited")).toString()).toBe("before");
-  }, 180_000);
+  }, 300_000);
 
   test("a JSON array, and a pipeline with errors in their positions", async () => {
     const one = await curl("/", ...BEARER, "-d", '["SET","n",12345678901234567890]');
@@ -127,7 +127,7 @@ describeWith("curl")("HTTP with curl", () => {
     const answer = await curl("/pipeline", ...BEARER, "-d", `@${path}`);
     expect(answer.json()).toEqual(rows.map((_, index) => ({ result: index + 1 })));
     expect((await value("order")).toString()).toBe("0123456789".repeat(1000));
-  }, 180_000);
+  }, 300_000);
 
   test("a wrong token is refused, and the right one is accepted in both forms", async () => {
     const wrong = { error: "WRONGPASS invalid or missing auth token" };
@@ -171,5 +171,5 @@ describeWith("curl")("HTTP with curl", () => {
     await server.kill9();
     server = await startBalsa({ data, args: ["--token", TOKEN] });
     expect((await curl("/get/kept", ...BEARER)).json()).toEqual({ result: "value" });
-  }, 180_000);
+  }, 300_000);
 });

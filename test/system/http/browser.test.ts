@@ -90,13 +90,13 @@ describeWith("chromium")("a browser's EventSource", () => {
     browser = launch([...words, `http://127.0.0.1:${(pages.address() as AddressInfo).port}/`], "", {
       HOME: scratchDirectory(),
     });
-  }, 180_000);
+  }, 300_000);
   afterAll(async () => {
     browser.kill();
     await browser.server.exited;
     await balsa.stop();
     pages.close();
-  }, 180_000);
+  }, 300_000);
 
   const keys = () => seen.flatMap(({ key }) => key === undefined ? [] : [key]);
 
@@ -111,7 +111,7 @@ describeWith("chromium")("a browser's EventSource", () => {
     await until(() => seen.some(({ line }) => line === "message,chat,héllo, all"), "the message");
     // EventSource gives up after a response other than 200. CLOSED is 2.
     await until(() => seen.some(({ state }) => state === 2), "the refusal");
-  }, 90_000);
+  }, 300_000);
 
   test("reconnects when the server is back, without gaps or duplicates", async () => {
     const { httpPort } = balsa;
@@ -124,5 +124,5 @@ describeWith("chromium")("a browser's EventSource", () => {
     expect(keys()).toEqual(Array.from({ length: 40 }, (_, i) => `b${i}`));
     const ids = seen.flatMap(({ id }) => id === undefined ? [] : [id]);
     expect(new Set(ids).size).toBe(40);
-  }, 90_000);
+  }, 300_000);
 });

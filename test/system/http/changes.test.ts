@@ -42,7 +42,7 @@ for (const { runtime, isMissing, title } of TURNS) {
 
     beforeAll(async () => {
       server = await startBalsa({ runtime, args: ["--changes-mb", "1"] });
-    }, 180_000);
+    }, 300_000);
     afterAll(async () => {
       for (const reader of readers) reader.close();
       await server.stop();

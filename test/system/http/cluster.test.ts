@@ -23,7 +23,7 @@ describe("HTTP on three nodes", () => {
   beforeAll(async () => {
     cluster = await TestCluster.start({ args: ["--http-port", "auto", "--changes-mb", "1"] });
     for (const node of cluster.nodes) await ready(node);
-  }, 180_000);
+  }, 300_000);
   afterAll(() => cluster.stop());
 
   test("each node reports its identity and role", async () => {
@@ -81,7 +81,7 @@ describe("HTTP on three nodes", () => {
     leader.start();
     await ready(leader);
     expect(await send(leader, "cut-3")).toBe(replies[3]);
-  }, 180_000);
+  }, 300_000);
 
   test(
     "requests wait through an election: a pipeline has its replies, none is refused",
@@ -105,7 +105,7 @@ describe("HTTP on three nodes", () => {
       leader.start();
       await ready(leader);
     },
-    180_000,
+    300_000,
   );
 
   test(
@@ -132,7 +132,7 @@ describe("HTTP on three nodes", () => {
       dies.start();
       await ready(dies);
     },
-    180_000,
+    300_000,
   );
 
   test("a node without a majority says that it is not ready, and why", async () => {
@@ -147,7 +147,7 @@ describe("HTTP on three nodes", () => {
       for (const node of others) node.signal("SIGCONT");
     }
     await ready(one);
-  }, 180_000);
+  }, 300_000);
 
   test(
     "after a snapshot a node offers what the snapshot has, or says that it is gone",
@@ -186,6 +186,6 @@ describe("HTTP on three nodes", () => {
       });
       expect(repeated).toBe(1);
     },
-    180_000,
+    300_000,
   );
 });

@@ -21,7 +21,7 @@ for (const { runtime, isMissing, title } of TURNS) {
         runtime,
         args: [...args, "--cors-origin", "https://app.example"],
       });
-    }, 180_000);
+    }, 300_000);
     afterAll(() => server.stop());
     const run = (argv: readonly unknown[], headers: Record<string, string> = ALL) =>
       command(server.httpPort, argv, headers);

@@ -99,7 +99,7 @@ for (const { name, prefix = "", words, config } of PROXIES) {
       const answers = () =>
         ask(port, `${prefix}/health`).then(({ status }) => status === 200, () => false);
       await until(answers, `${name} to answer`);
-    }, 60_000);
+    }, 300_000);
     afterAll(async () => {
       await proxy.server.stop();
       relay.close();

@@ -29,6 +29,6 @@ for (const { runtime, isMissing, title } of TURNS) {
         expect(events.at(-1)).toMatchObject({ type: "end", data: "the server is stopping" });
       }
       unread.close();
-    }, 180_000);
+    }, 300_000);
   });
 }

@@ -10,7 +10,7 @@ beforeAll(async () => {
   server = await startBalsa();
   const url = `http://127.0.0.1:${server.httpPort}`;
   redis = new Redis({ url, token: "any", enableTelemetry: false });
-}, 180_000);
+}, 300_000);
 afterAll(() => server.stop());
 
 const LAMP = { name: "Lamp", price: 19.5, parts: { bulb: true, type: "LED" }, colors: ["red"] };

@@ -93,7 +93,7 @@ describeWith("curl")("Upstash's examples", () => {
   let server: Server;
   beforeAll(async () => {
     server = await startBalsa({ args: ["--token", TOKEN] });
-  }, 180_000);
+  }, 300_000);
   afterAll(() => server.stop());
 
   function start(path: string, args: readonly string[]) {
@@ -113,7 +113,7 @@ describeWith("curl")("Upstash's examples", () => {
       const answer = typeof want === "string" ? body : JSON.parse(body);
       expect([path, Number(run.text.slice(end + 1)), answer]).toEqual([path, status, want]);
     }
-  }, 180_000);
+  }, 300_000);
 
   test("subscribe, publish and monitor", async () => {
     const chat = start("/subscribe/chat", ["-X", "POST", ...AUTH, ...SSE]);
@@ -135,5 +135,5 @@ describeWith("curl")("Upstash's examples", () => {
     expect(lines[0]).toBe('data: "OK"');
     expect(lines[1]).toMatch(/^data: \d+\.\d{6} \[0 .*\] "publish" "chat" "hello"$/);
     for (const { child, ended } of [chat, monitor]) (child.kill(), await ended);
-  }, 180_000);
+  }, 300_000);
 });

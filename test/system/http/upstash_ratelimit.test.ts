@@ -20,7 +20,7 @@ describe("@upstash/ratelimit", () => {
       token: TOKEN,
       enableTelemetry: false,
     });
-  }, 180_000);
+  }, 300_000);
   afterAll(() => server.stop());
 
   /** Sends ten requests with a limit of five, then checks the remaining tokens. */

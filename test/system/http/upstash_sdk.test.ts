@@ -24,7 +24,7 @@ for (const { runtime, isMissing, title } of TURNS) {
     beforeAll(async () => {
       server = await startBalsa({ runtime, args: ["--token", TOKEN] });
       redis = client();
-    }, 180_000);
+    }, 300_000);
     afterAll(() => server.stop());
 
     test("values come back as they were given", async () => {

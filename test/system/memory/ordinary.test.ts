@@ -103,7 +103,7 @@ test("an idle transaction yields to large requests, and stays open", async () =>
   }
   for (const client of clients) expect(await client.command("EXEC")).toHaveLength(700);
   await node.kill9();
-}, 90_000);
+}, 300_000);
 
 test.each(["node", "proxy"])("idle transactions at a %s leave the queue together", async (way) => {
   const node = await startBalsa({ args: ["--memory-mb=256"] });
@@ -120,7 +120,7 @@ test.each(["node", "proxy"])("idle transactions at a %s leave the queue together
   expect(await bytesOf("clients")).toBeGreaterThan(1000 * VALUE.length);
   for (const client of clients) expect(await client.command("EXEC")).toHaveLength(100);
   await node.kill9();
-}, 90_000);
+}, 300_000);
 
 test("the log says that a client was closed for memory", async () => {
   const node = await startBalsa();
@@ -165,4 +165,4 @@ test("a pipeline beyond --memory-mb gets its first replies, and then the reason"
   await client.whenClosed();
   expect(client.unread.slice(0, 11)).toBe("+OK\r\n$10000");
   expect(client.unread.slice(-200)).toMatch(/\r\n-ERR Protocol error: too long pipeline .*\r\n$/);
-}, 90_000);
+}, 300_000);

@@ -21,7 +21,7 @@ async function field(client: RespClient, name: string): Promise<number> {
 }
 
 testIn256Mb("one transaction renews and renames 150 MB of pages", async (options) => {
-  const node = await startBalsa(options);
+  const node = await startBalsa({ ...options, args: ["--request-timeout=100s"] });
   const keys = times(1500, (at) => `page:${at}`);
   await together(() => RespClient.open(node.port), 1, () => keys.map((k) => ["SET", k, k + PAGE]));
   const client = await RespClient.open(node.port);

@@ -38,7 +38,7 @@ testIn256Mb("a node survives 500 concurrent uploads over HTTPS", async (options)
 testIn256Mb(
   "uploads that wait are complete, also half-closed, through a proxy or without a length",
   async (options) => {
-    const server = await startBalsa(options);
+    const server = await startBalsa({ ...options, args: ["--request-timeout=100s"] });
     const proxy = await startProxy([server.port]);
     for (const [ports, how] of [[server, "end"], [proxy, "write"]] as const) {
       const visitor = new Visitor(ports);

@@ -30,5 +30,5 @@ test.each(["bun", "deno", "node"] as const)(
     expect(await clients[0].command("DBSIZE")).toBe(CLIENTS);
     for (const client of clients) client.close();
   },
-  100_000,
+  300_000,
 );

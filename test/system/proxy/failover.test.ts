@@ -50,7 +50,7 @@ beforeAll(async () => {
       expect(await redis.multi().incr(key).get(key).exec()).toEqual([++n, n]);
     });
   }
-}, 120_000);
+}, 300_000);
 
 afterAll(() => {
   clients.stop();

@@ -54,7 +54,7 @@ beforeAll(async () => {
     await node.command("CONFIG", "SET", "replica-announce-port", `${networks[i].port}`);
   }
   proxy = await startProxy(networks.map(({ port }) => port), ["--request-timeout=60s"]);
-}, 120_000);
+}, 300_000);
 afterAll(async () => {
   await cleanupAll();
   peers.close();

@@ -16,7 +16,7 @@ beforeAll(async () => {
   cluster = await TestCluster.start();
   proxy = await startProxy(cluster.nodes.map(({ port }) => port), ["--request-timeout=60s"]);
   await allServe();
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 /** What a subscriber or an event stream has received. */
@@ -125,7 +125,7 @@ test("a kill, a freeze and a planned stop lose, repeat and reorder no message", 
   await until(() => changes.payloads.length >= counts.mixed / 3, "all changes");
   expect(changes.payloads.map((each) => JSON.parse(each).key))
     .toEqual(numbersTo(counts.mixed / 3).map((number) => `n${3 * number - 2}`));
-}, 120_000);
+}, 300_000);
 
 test("no client learns of a message before a majority has it", async () => {
   const [leader, ...followers] = await cluster.leaderFirst();

@@ -15,7 +15,7 @@ beforeAll(async () => {
     runtimes: ["deno", DEFAULT_RUNTIME, DEFAULT_RUNTIME],
     proxies: [DEFAULT_RUNTIME],
   });
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 const times = <T>(length: number, make: (at: number) => T) =>

@@ -29,7 +29,7 @@ beforeAll(async () => {
     expect(await node.command("CONFIG", "SET", "replica-announce-port", `${port}`)).toBe("OK");
   }
   stale = await start("--route=nearest", "--consistency=stale");
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 test("the default route is the leader", async () => {

@@ -122,7 +122,7 @@ test("a WATCH survives moves, and its EXEC fails only if a key has changed", asy
   await node.kill9();
   await startAgain();
   expect(await run(client, "MULTI; INCR n; EXEC")).toEqual(["OK", "QUEUED", [1]]);
-}, 60_000);
+}, 300_000);
 
 test("an EXEC closes its connection if the change feed has lost a missing key's history", async () => {
   const other = await RespClient.open(proxy.port);

@@ -62,4 +62,4 @@ test("a redis-server goes on at another node when its own is killed", async () =
   expect(await replica.command("INCR", "counter a")).toBe(Number(counter) + 1);
   replica.close();
   await cluster.kill();
-}, 180_000);
+}, 300_000);

@@ -40,4 +40,4 @@ test("an application moves under load, with the leader killed amid it", async ()
   expect(await leader.command("INCR", "counter 1")).toBe(counts[0] + 1);
   await cluster.converged();
   await cluster.stop();
-}, 180_000);
+}, 300_000);

@@ -59,7 +59,7 @@ test("commands are replicated unchanged, or as Redis rewrites them", async () =>
     "INCR b",
     "EXEC",
   ]);
-}, 180_000);
+}, 300_000);
 
 test("expired and evicted keys are replicated one by one", async () => {
   await client.command("FLUSHALL");
@@ -75,4 +75,4 @@ test("expired and evicted keys are replicated one by one", async () => {
   expect(sent.slice(0, 1)).toEqual(["MSET a 1 b 2"]);
   expect(sent.slice(1, 3).sort()).toEqual(["DEL a", "DEL b"]);
   expect(sent.slice(3)).toEqual(["MSET c 3 d 4", "DEL c"]);
-}, 180_000);
+}, 300_000);

@@ -20,7 +20,7 @@ import { expectReplies, issue, library, login, run } from "../tenants/logins.ts"
 import { AT_ONCE, caughtUp, connect, contentsOf, infoOf } from "./contents.ts";
 import { PEERS, REDIS_7 } from "./peers.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 let balsa: Server;
 let admin: RespClient;

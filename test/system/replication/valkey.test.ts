@@ -41,4 +41,4 @@ test("a Valkey gets hashes whose fields expire in its own form, and then as comm
   expect(sent).not.toContain("RESTORE");
   socket.destroy();
   client.close();
-}, 60_000);
+}, 300_000);

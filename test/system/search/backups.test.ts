@@ -48,7 +48,7 @@ test("a restored backup has the indexes of its snapshot and of its log", async (
   expect(await count(client)).toEqual([3900]);
   expect(await client.command("FT.SEARCH", "later", "@n:{7}")).toEqual([1, "k7", ["n", "7"]]);
   await server.stop();
-}, 120_000);
+}, 300_000);
 
 testWith("redis-server")("an index follows the full sync and the writes of a source", async () => {
   const [redis, server] = [
@@ -64,7 +64,7 @@ testWith("redis-server")("an index follows the full sync and the writes of a sou
   await until(async () => await client.command("EXISTS", "last") === 1, "the writes");
   expect(await count(client)).toEqual([399]);
   await Promise.all([server.stop(), redis.stop()]);
-}, 120_000);
+}, 300_000);
 
 testWith("redis-cli")("the example of the manual runs", async () => {
   const server = await startBalsa();

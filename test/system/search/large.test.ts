@@ -21,7 +21,7 @@ beforeAll(async () => {
       "DISTANCE_METRIC L2",
   );
   await client.pipeline(NUMBERS.map((n) => place(n, n)));
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 /** Runs `check` while another client exchanges the numbers and vectors of documents. */
@@ -57,7 +57,7 @@ test(
       const reply = await run("FT.SEARCH idx", "*=>[KNN 5000 @v $q]", ...options, blob([0, 0]));
       expect(reply.filter(Array.isArray)).toEqual(rowsOf(NUMBERS.slice(0, 5000).reverse()));
     }),
-  120_000,
+  300_000,
 );
 
 test("a page of a range comes from one state of the data", () =>
@@ -84,7 +84,7 @@ test("a long reply is whole in RESP2, RESP3 and HTTP", async () => {
   expect(Array.from(text.matchAll(/"n","(\d+)"/g), ([, n]) => Number(n))).toEqual(NUMBERS);
   expect(textOf(await other.command("PING"))).toBe("PONG");
   other.close();
-}, 120_000);
+}, 300_000);
 
 test("a query of many words scores as its words do one by one", async () => {
   await run("FT.CREATE words PREFIX 1 w: SCHEMA a TEXT b TEXT NOSTEM WEIGHT 3");
@@ -108,7 +108,7 @@ test("the work on one key is limited, but not by the number of plain words", asy
   expect(await run("FT.SEARCH long", anyOf("*"), "NOCONTENT")).toInclude(
     "comparisons for the key 'l:1'",
   );
-}, 120_000);
+}, 300_000);
 
 test("keys that look like parts of a stored document are returned unchanged", async () => {
   await run("FT.CREATE keys PREFIX 1 k: SCHEMA a TAG");
@@ -136,4 +136,4 @@ test("VSIM returns COUNT elements while others are removed", async () => {
   }
   await removing;
   writer.close();
-}, 120_000);
+}, 300_000);

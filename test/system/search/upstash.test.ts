@@ -408,7 +408,7 @@ test("random filters and aggregations get a result or a clear error", async () =
     expect(errors.filter((error) => !`${error}`.startsWith("ERR "))).toEqual([]);
   }
   expect(await run("INFO stats")).toInclude("total_command_defects:0");
-}, 120_000);
+}, 300_000);
 
 test("$rrf merges ranked lists, and $standard sets their weights", async () => {
   const [wireless, bolt] = [{ name: "wireless" }, { brand: "Bolt" }];

@@ -92,7 +92,7 @@ test("indexes and aliases survive a kill, and are restored from a backup", async
   server = await startBalsa({ data });
   for (const name of ["idx", "live"]) await check(sdk(server.httpPort), name, 2500);
   await server.stop();
-}, 120_000);
+}, 300_000);
 
 test("reads in many slices are right while a client writes and rebuilds the index", async () => {
   const server = await startBalsa({ args: ["--request-timeout", "60s"] });
@@ -111,4 +111,4 @@ test("reads in many slices are right while a client writes and rebuilds the inde
     await checking;
   }
   await server.stop();
-}, 120_000);
+}, 300_000);

@@ -79,7 +79,7 @@ testWithServer("REDIS8").each(["", "NOQUANT", "BIN", "REDUCE 2"])(
     expect(textOf(await redis.command("RESTORE", "copy", "0", dump))).toStartWith("ERR");
     await Promise.all(servers.map((server) => server.stop()));
   },
-  60_000,
+  300_000,
 );
 
 test("a set beyond the cache is searched after a kill, also while it is replaced", async () => {
@@ -107,4 +107,4 @@ test("a set beyond the cache is searched after a kill, also while it is replaced
   expect([["e77"], []]).toContainEqual(await search as string[]);
   expect(await client.command("INFO", "stats")).toInclude("total_command_defects:0");
   await server.stop();
-}, 120_000);
+}, 300_000);

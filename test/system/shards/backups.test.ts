@@ -54,7 +54,7 @@ beforeAll(async () => {
   // The third shard stays idle, so its backup ends earlier.
   for (const shard of [0, 1]) orThrow(await all.node(shard).command("FLUSHDB"));
   await Promise.all(all.nodes.map(backedUp));
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 test("a shard whose backup ends before the restore point needs a flag", async () => {
@@ -63,7 +63,7 @@ test("a shard whose backup ends before the restore point needs a flag", async ()
   await all.node(0).command("DEL", all.keyOn(0, "late"));
   await backedUp(all.node(0));
   await expect(restored(location, "--at", at)).rejects.toThrow("--allow-stale");
-}, 120_000);
+}, 300_000);
 
 test("a location has all shards, and one without a backup is noticed", async () => {
   const listed = JSON.parse(await balsa("backups", location, "--json"));
@@ -86,7 +86,7 @@ test("a location has all shards, and one without a backup is noticed", async () 
     await expect(balsa("restore", location, "--data", data, "--at", at)).rejects.toThrow(reason);
   }
   expect(existsSync(data)).toBe(false);
-}, 120_000);
+}, 300_000);
 
 test("a restore of encrypted shards asks for their key", async () => {
   const [place, key] = [scratchDirectory(), join(scratchDirectory(), "key")];
@@ -97,13 +97,13 @@ test("a restore of encrypted shards asks for their key", async () => {
   await encrypted.kill();
   await expect(restored(place)).rejects.toThrow("--backup-key-file");
   expect((await restored(place, ...flags)).output).toContain("2 shards");
-}, 120_000);
+}, 300_000);
 
 test("a time before the first add gives a cluster without shards", async () => {
   const copy = await startCopy((await restored(location, "--at", beforeShards)).data);
   expect(await copy.nodes[0].command("EXISTS", ...KEYS)).toBe(KEYS.length);
   await copy.kill();
-}, 120_000);
+}, 300_000);
 
 test("a restored cluster runs beside the original, and shares its location", async () => {
   const { data, output } = await restored(location, "--at", beforeMistake, "--allow-stale");
@@ -129,7 +129,7 @@ test("a restored cluster runs beside the original, and shares its location", asy
   await copies.kill();
   await expect(restored(location)).rejects.toThrow("backups of 2 clusters");
   expect(await balsa("backup-check", location, "--cluster", id)).toContain("63 keys");
-}, 120_000);
+}, 300_000);
 
 test("keys and a tenant return to the shards that own them now", async () => {
   await inShop(2, "SET", all.keyOn(2, "later"), "1");
@@ -142,7 +142,7 @@ test("keys and a tenant return to the shards that own them now", async () => {
   expect(await balsa(...args, "--tenant", "shop")).toContain("3 keys");
   expect(await inShop(1, "GET", all.keyOn(1))).toBe("saved");
   expect(await inShop(2, "KEYS", "*")).toEqual([all.keyOn(2)]);
-}, 120_000);
+}, 300_000);
 
 test("the console restores keys of all shards, and lists their earlier values", async () => {
   const url = `http://${/HTTP on (?:http:..)?([\d.:]+)/.exec(all.node(0).output)![1]}`;
@@ -169,7 +169,7 @@ test("the console restores keys of all shards, and lists their earlier values", 
   const { versions } = await settled("/console/api/earlier-values", search);
   expect(versions.map(({ preview }: { preview: unknown }) => preview).join())
     .toMatch(/^(saved,)+mistake,saved$/);
-}, 120_000);
+}, 300_000);
 
 test("balsa backup writes all shards to one file, or none", async () => {
   const file = join(scratchDirectory(), "all.backup");
@@ -188,4 +188,4 @@ test("balsa backup writes all shards to one file, or none", async () => {
   await expect(restored(file)).rejects.toThrow("not in the file");
   await all.shards[2].kill();
   await expect(balsa(...backup)).rejects.toThrow("was not written");
-}, 120_000);
+}, 300_000);

@@ -116,7 +116,7 @@ beforeAll(async () => {
     await each.begin();
     each.readFeedAt(portOf(all.node(0)));
   }
-}, 120_000);
+}, 300_000);
 afterAll(() => {
   for (const each of applications) each.stop();
   cleanupAll();

@@ -34,7 +34,7 @@ beforeAll(async () => {
   network = await Network.to(all.node(0).port);
   proxy = await startProxy([network.port], ["--request-timeout=60s"]);
   ports = [...all.nodes.map(portOf), proxy.httpPort];
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 test("a whole tenant is a whole Redis at every port", async () => {

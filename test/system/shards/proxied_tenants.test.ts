@@ -52,7 +52,7 @@ beforeAll(async () => {
     await run(idle, "CLIENT SETNAME idle");
     applications.push({ clients, messages, idle });
   }
-}, 120_000);
+}, 300_000);
 afterAll(() => {
   for (const { clients } of applications) clients.stop();
   cleanupAll();

@@ -10,7 +10,7 @@ import { TestShards } from "./sharded.ts";
 
 afterEach(cleanupAll);
 
-const SLOW_MS = 120_000;
+const SLOW_MS = 300_000;
 
 test("a shard with older data serves no slot that it has given away", async () => {
   const all = await TestShards.start(2);

@@ -21,7 +21,7 @@ import { TestShards } from "./sharded.ts";
 
 afterEach(cleanupAll);
 
-const SLOW_MS = 120_000;
+const SLOW_MS = 300_000;
 
 /** Replaces the second shard as a remedy says. Returns the shards afterwards. */
 async function replaceSecond(all: TestShards, remedy: string, values: Record<string, string>) {

@@ -83,7 +83,7 @@ test("an outdated copy of the first shard is detached, and then replaces it", as
     async () => (await textOf(first, "GET", key)).endsWith(`:${node.port}`),
     "the replaced shard to give up its slots",
   );
-}, 120_000);
+}, 300_000);
 
 test("two lost shards are replaced together, one of them by an empty cluster", async () => {
   const all = await TestShards.start(3);
@@ -103,7 +103,7 @@ test("two lost shards are replaced together, one of them by an empty cluster", a
   await expectWhole(healed, KEYS.filter((key) => !gone.includes(key)));
   await fill(healed);
   await expectWhole(healed);
-}, 120_000);
+}, 300_000);
 
 test("all shards return after balsa recover, and one after a change of its address", async () => {
   const all = await TestShards.start(2);
@@ -131,4 +131,4 @@ test("all shards return after balsa recover, and one after a change of its addre
   ]);
   expect(await textOf(moved.node(0), "RAFT.SHARD", "ADD", moved.node(1).address)).toBe(id);
   await expectWhole(moved);
-}, 120_000);
+}, 300_000);

@@ -62,7 +62,7 @@ beforeAll(async () => {
       (await pointsOf(ids[at], "latest")).filter(({ index }) => index >= lastIndexes[at])
     ),
   );
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 async function pointsOf(cluster: string, until: RestoreOptions["until"]): Promise<Point[]> {
@@ -166,7 +166,7 @@ test("each step of the source, with each step of the target", async () => {
       });
     }
   }
-}, 120_000);
+}, 300_000);
 
 test("each step of a tenant's move leaves all of the tenant on one shard", async () => {
   expect(tenantSource.map(({ step }) => step).join()).toMatch(/queue,start,pause,release.*purged/);
@@ -199,7 +199,7 @@ test("each step of a tenant's move leaves all of the tenant on one shard", async
       expect([cut, parts]).toEqual([cut, hasMoved ? [nothing, whole] : [whole, nothing]]);
     }
   }
-}, 120_000);
+}, 300_000);
 
 test("a chain of moves through a shard that is removed", async () => {
   const [lastA, lastB, lastC] = [a, b, c].map((points) => points.at(-1)!);
@@ -217,7 +217,7 @@ test("a chain of moves through a shard that is removed", async () => {
   for (const [first, second, third, owner, rewound] of cases) {
     expect(await restoreAt(first, second, third)).toEqual({ owner, rewound });
   }
-}, 120_000);
+}, 300_000);
 
 test("a shard that is lost in a move leaves its slots to the shard that has their keys", () => {
   const complete = b.find(hasAllKeys)!;

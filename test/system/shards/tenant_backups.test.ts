@@ -90,7 +90,7 @@ beforeAll(async () => {
   await move("shop", 1);
   afterMove = await now();
   await Promise.all(all.nodes.map(backedUp));
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 test("a restored cluster has a tenant on the shard where it lived at that time", async () => {

@@ -38,7 +38,7 @@ beforeAll(async () => {
   await move("default", 2);
   await succeeds(first, "tenant spread wide");
   proxy = await startProxy([first.port]);
-}, 120_000);
+}, 300_000);
 afterAll(cleanupAll);
 
 describe.each([

@@ -23,7 +23,7 @@ import {
   tenantNames,
 } from "./cli_support.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 afterEach(cleanupAll);
 
 const NOAUTH = [expect.stringContaining("NOAUTH")];

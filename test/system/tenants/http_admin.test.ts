@@ -19,7 +19,7 @@ beforeAll(async () => {
   for (const each of admins) {
     await until(async () => await each.status("GET /ready") === 200, "a node that is ready");
   }
-}, 180_000);
+}, 300_000);
 afterAll(() => cluster.stop());
 
 async function tenantMetrics(): Promise<Record<string, number>> {

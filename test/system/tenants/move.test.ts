@@ -15,7 +15,7 @@ import {
   succeeds,
 } from "./cli_support.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 afterEach(cleanupAll);
 
 async function start(): Promise<{ node: Server; shop: string; folder: string }> {

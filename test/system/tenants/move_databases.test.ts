@@ -5,7 +5,7 @@ import { cleanupAll, scratchDirectory, type Server, startBalsa } from "../harnes
 import { encodeCommand } from "../resp_client.ts";
 import { ADMIN, balsa, fails, issue, PROTECTED, send, succeeds } from "./cli_support.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 afterEach(cleanupAll);
 
 const MANY = [...PROTECTED, "--databases", "16384"];

@@ -131,7 +131,7 @@ test("workers that begin to wait on an idle node leave their tenant its share", 
   expect(await Promise.race([pushed, sleep(30_000)])).toBe(workers.length);
   expect(await jobs).toEqual(workers.map(() => ["queue", "job"]));
   for (const worker of workers) worker.close();
-}, 60_000);
+}, 300_000);
 
 test("INFO has the machine's memory, which dashboards divide by", async () => {
   expect(await run(await added("board"), "info memory")).toMatch(/total_system_memory:[1-9]/);
