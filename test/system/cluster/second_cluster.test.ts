@@ -267,5 +267,6 @@ test("nodes found no empty cluster while the backup location holds a lost one", 
   // A change of the verdict applies to the very next command.
   const client = await lost.client();
   const replies = await client.pipeline([["RAFT.CLUSTER", "RESUME"], ["SET", "lock", "new"]]);
-  expect(replies).toEqual([id, "OK"]);
+  // The location may also hold the restored cluster, whose ID has the same second half.
+  expect(replies).toEqual([expect.stringContaining(id.slice(16)), "OK"]);
 }, 300_000);
