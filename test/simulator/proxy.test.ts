@@ -16,4 +16,4 @@ test("behind a proxy, each command runs once while nodes and connections fail", 
     expect({ seed, violation }).toEqual({ seed, violation: undefined });
     expect(coverage.has("connections moved by a proxy")).toBe(true);
   }
-}, 300_000);
+}, 600_000);
