@@ -293,10 +293,11 @@ function* memberProblems(input: HealthInput): Problems {
         "Give it a faster link or disk, or write less. On a link with packet loss, use BBR.",
         id,
       );
-    } else if (isLagging || member.state === "snapshot") {
+    } else if (isLagging || member.state === "snapshot" || member.role === "learner") {
+      const symptom = member.role === "learner" ? "does not vote yet" : "lags behind the leader";
       yield problem(
         "member_lagging",
-        `${nameOf(member)} lags behind the leader`,
+        `${nameOf(member)} ${symptom}`,
         "Wait while it catches up. If it does not, check its disk, its network and its log.",
         id,
       );

@@ -95,7 +95,12 @@ const ofShards = (...shardProblems: Problem[]) => ({ ...third({}), shardProblems
 const CASES: readonly (readonly [string, HealthInput, string])[] = [
   ["one node", factsOf([{}]), ""],
   ["three nodes and a replica", factsOf([...THREE, { role: "replica" }]), ""],
-  ["two voters and a learner", third({ role: "learner" }), "two_voters"],
+  ["two voters and a learner", third({ role: "learner" }), "two_voters member_lagging@3"],
+  [
+    "two nodes have joined one, and do not vote yet",
+    factsOf([{}, { role: "learner" }, { role: "learner" }]),
+    "member_lagging@2 member_lagging@3",
+  ],
   ["a member is disconnected", third(DOWN), "member_down@3"],
   ["a member is silent", third({ isSilent: true, isLagging: true, own: null }), "member_down@3"],
   ["writes are lost", factsOf(THREE, { lostWrites: [{ node: 2, from: 5, to: 7 }] }), "writes_lost"],
