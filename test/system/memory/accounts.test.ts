@@ -111,11 +111,14 @@ const FILLS:
       "clients",
       (visitor) => times(300, () => visitor.send(SHORT_POST, true, "httpPort")),
     ],
-    [
-      "blocked commands",
-      "blocked",
-      (visitor) => times(50, (at) => visitor.send(encoded([["BLPOP", text(at, 100_000), "0"]]))),
-    ],
+    ["blocked commands", "blocked", async (visitor) => {
+      times(50, (at) => visitor.send(encoded([["BLPOP", text(at, 100_000), "0"]])));
+      const client = await visitor.client();
+      const info = async () => String(await client.command("INFO", "clients"));
+      await until(async () => /^blocked_clients:50\b/m.test(await info()), "blocked clients");
+      // The account includes each command's row, which exists only once it is written.
+      await client.command("RAFT.SNAPSHOT");
+    }],
     [
       "users",
       "definitions",
