@@ -77,6 +77,8 @@ export class Oracle {
   readonly shadows = new Map<NodeId, ShadowLog>();
   /** The effect of each write in progress, which may or may not survive a crash. */
   readonly #pendingWrites = new Map<NodeId, (shadow: ShadowLog) => void>();
+  /** The last index on each node's disk before its latest write. */
+  readonly #lastIndexBeforeWrite = new Map<NodeId, number>();
   readonly #leaders = new Map<number, NodeId>();
   /** By index and term: each entry in any log, with its checksum and its predecessor's term. */
   readonly #seenEntries = new Map<number, { sum: number; termBefore: number; entry: Entry }>();
@@ -214,6 +216,7 @@ export class Oracle {
         }
       }
     }
+    this.#lastIndexBeforeWrite.set(id, shadow.lastIndex);
     shadow.append(entries, hardState);
     this.#pendingWrites.delete(id);
     if (entries.length > 0) this.#recordConfigurations(id, entries);
@@ -339,7 +342,13 @@ export class Oracle {
       return `durable is up to ${shadow.lastIndex}`;
     }
     if (message.type === "append_response" && message.success) {
-      if (shadow.lastIndex < message.index) return `durable is up to ${shadow.lastIndex}`;
+      // An answer to a former leader may share its write with the next leader's truncation. Its
+      // entries were durable until then, so it is only late.
+      const isLate = message.term < term &&
+        message.index <= (this.#lastIndexBeforeWrite.get(message.from) ?? 0);
+      if (shadow.lastIndex < message.index && !isLate) {
+        return `durable is up to ${shadow.lastIndex}`;
+      }
       // A leader's own disk may lag behind its log, but holds no conflicting entries.
       const leader = this.shadow(message.to);
       const isLeader = this.#leaders.get(message.term) === message.to;
