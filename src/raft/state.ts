@@ -248,7 +248,9 @@ export class RaftState {
    * `options.electionTimeoutMs` instead, because they need the same duration on all nodes.
    */
   get baseTimeoutMs(): number {
-    return Math.max(this.options.electionTimeoutMs, ROUND_TRIPS_PER_TIMEOUT * this.delayMs);
+    const { electionTimeoutMs, silenceScale = 1 } = this.options;
+    const minimumMs = this.leader === 0 ? electionTimeoutMs : silenceScale * electionTimeoutMs;
+    return Math.max(minimumMs, ROUND_TRIPS_PER_TIMEOUT * this.delayMs);
   }
 
   /** The current randomized election timeout. A change of `delayMs` affects a running timer. */

@@ -323,6 +323,11 @@ export interface RaftOptions {
   readonly applied: number;
   /** A follower starts an election after [min, 2 * min) milliseconds without a leader. */
   readonly electionTimeoutMs: number;
+  /**
+   * Multiplies `electionTimeoutMs` while a leader is known; absent: 1. Silence is then tolerated for
+   * longer, but elections, leases and the reaction to a closed connection keep their times.
+   */
+  readonly silenceScale?: number;
   /** Replaces `electionTimeoutMs` in a short lease; absent: no lease is shortened. */
   readonly shortLeaseTimeoutMs?: number;
   readonly heartbeatMs: number;

@@ -21,6 +21,18 @@ function standsAfterMs(node: InHand): number {
   return node.nowMs - startMs;
 }
 
+test("silenceScale delays only the election that follows a known leader's silence", () => {
+  const usualMs = standsAfterMs(follower());
+  expect(standsAfterMs(follower({ silenceScale: 10 }))).toBe(10 * usualMs);
+  const withoutLeader = new InHand({ ...OPTIONS, preVote: true, silenceScale: 10 });
+  withoutLeader.raft.tick(0);
+  expect(standsAfterMs(withoutLeader)).toBe(usualMs);
+  const closed = follower({ silenceScale: 10 });
+  closed.raft.learnShortLease(LEASE);
+  closed.raft.reportUnreachable(2);
+  expect(standsAfterMs(closed)).toBe(LEASE.timeoutMs);
+});
+
 describe("a short lease", () => {
   test("shortens the lease that is running, and stays for the term", () => {
     const node = leader(OPTIONS);

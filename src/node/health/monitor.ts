@@ -1,5 +1,6 @@
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { Task } from "../../base/deadlines.ts";
+import { DETECTOR_SCALE } from "../../base/test_switch.ts";
 import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import { BACKGROUND_CHECK_MS, BALSA_VERSION } from "../../constants.ts";
 import { memberIds } from "../../raft/membership.ts";
@@ -28,7 +29,7 @@ import {
 /** The name of the monitor in OptionalServices. */
 const SERVICE = "health reports";
 /** A member that is silent for longer counts as down. */
-const SILENT_MS_MAX = 3000;
+const SILENT_MS_MAX = 3000 * DETECTOR_SCALE;
 /** A member lags if it has not applied what was committed between one and two such periods ago. */
 const LAG_PERIOD_MS = 5000;
 /** Free space is low below this share of the volume or this size, whichever is less. */

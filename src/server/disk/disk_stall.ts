@@ -1,10 +1,11 @@
+import { DETECTOR_SCALE } from "../../base/test_switch.ts";
 import type { GroupOptions } from "../options.ts";
 import { isVoter } from "../../raft/quorum.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../group.ts";
 
 /** A disk stalls after this long without progress, or an election timeout if that is longer. */
-const DISK_STALL_MS = 3000;
+const DISK_STALL_MS = 3000 * DETECTOR_SCALE;
 const CHECK_MS = 250;
 
 type Group = Pick<

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
+import { DETECTOR_SCALE } from "../../../base/test_switch.ts";
 import { answerOtherNode } from "../../../commands/connection/client.ts";
 import type { ClientView } from "../../../commands/client_view.ts";
 import type { ClientsView, NodeAnswer } from "../../../commands/local_context.ts";
@@ -9,7 +10,7 @@ import { traitsOf } from "../../../storage/tenant_traits.ts";
 import type { PeerMessages } from "../../peer_link.ts";
 import { PeerQuestion, type PeerQuestionOptions } from "./peer_question.ts";
 
-const ANSWER_MS_MAX = 1000;
+const ANSWER_MS_MAX = 1000 * DETECTOR_SCALE;
 const PLAIN_LIST = ["CLIENT", "LIST"];
 
 export interface PeerClientsOptions {

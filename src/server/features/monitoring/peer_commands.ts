@@ -1,6 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
 import type { OptionalServices } from "../../../base/optional_services.ts";
+import { DETECTOR_SCALE } from "../../../base/test_switch.ts";
 import type { NodeId } from "../../../raft/types.ts";
 import { encodeReply } from "../../../resp/encoder.ts";
 import { err, type Reply } from "../../../resp/reply.ts";
@@ -8,7 +9,7 @@ import type { PeerMessages } from "../../peer_link.ts";
 import { PeerQuestion } from "./peer_question.ts";
 
 /** The timeout for an answer. */
-const ANSWER_MS_MAX = 2000;
+const ANSWER_MS_MAX = 2000 * DETECTOR_SCALE;
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
 const TOO_LONG = err("the reply is too long to be sent to another node");
 const DIAGNOSTICS: ReadonlySet<Bytes> = new Set([

@@ -19,9 +19,10 @@ import { runsScript, withoutWrappers } from "../../entries/run_as.ts";
 import type { PeerMessages } from "../../peer_link.ts";
 import { PeerQuestion } from "./peer_question.ts";
 import { maxOf, minOf } from "../../../base/arrays.ts";
+import { DETECTOR_SCALE } from "../../../base/test_switch.ts";
 import type { QueuedCommand } from "../../clients/transaction.ts";
 
-const ANSWER_MS_MAX = 1000;
+const ANSWER_MS_MAX = 1000 * DETECTOR_SCALE;
 /** A question also has the keys of later requests in the pipeline, up to about this many. */
 const PIPELINED_KEYS_MAX = 1000;
 const AWAITS_NODES = new Wait("the other nodes have yet to report their use of its keys");

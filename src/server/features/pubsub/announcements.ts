@@ -1,11 +1,12 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Clock, Timer } from "../../../base/clock.ts";
+import { DETECTOR_SCALE } from "../../../base/test_switch.ts";
 import type { ChannelSpace } from "../../../commands/pubsub/view.ts";
 import type { NodeId } from "../../../raft/types.ts";
 import type { PubSub, Subscriber } from "./pubsub.ts";
 
 /** After this time a subscription is confirmed to its client, even if some node did not answer. */
-export const ANNOUNCEMENT_MS_MAX = 500;
+export const ANNOUNCEMENT_MS_MAX: number = 500 * DETECTOR_SCALE;
 /** A request that is unanswered for this long may be behind a backlog, so it is sent again. */
 const OVERTAKE_MS = 200;
 

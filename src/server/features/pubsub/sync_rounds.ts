@@ -1,5 +1,6 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { isAfter, type LogPlace } from "../../../base/log_place.ts";
+import { DETECTOR_SCALE } from "../../../base/test_switch.ts";
 import { memberIds } from "../../../raft/membership.ts";
 import { isMajority } from "../../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../../raft/types.ts";
@@ -7,7 +8,7 @@ import type { PeerRun } from "../../peer_link.ts";
 import { Places, type Source } from "./places.ts";
 
 /** How long a round that is missing messages waits for the rest of the connected nodes. */
-const STRAGGLERS_MS = 1000;
+const STRAGGLERS_MS = 1000 * DETECTOR_SCALE;
 
 /** The ID of a request that belongs to no round. */
 export const NO_ROUND = 0;

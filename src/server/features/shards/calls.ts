@@ -1,4 +1,5 @@
 import { type Bytes, utf8Encode } from "../../../base/bytes.ts";
+import { DETECTOR_SCALE } from "../../../base/test_switch.ts";
 import { oneLine } from "../../../commands/help.ts";
 import { err, ErrorReply, OK, type Reply, unknownOutcome } from "../../../resp/reply.ts";
 import { packReply, unpackReply } from "../../../resp/reply_pack.ts";
@@ -15,8 +16,8 @@ export interface CallOptions {
   readonly addresses?: readonly string[];
 }
 
-const CALL_TIMEOUT_MS = 3000;
-const CONNECT_TIMEOUT_MS = 1000;
+const CALL_TIMEOUT_MS = 3000 * DETECTOR_SCALE;
+const CONNECT_TIMEOUT_MS = 1000 * DETECTOR_SCALE;
 
 /** Whether the same request may succeed later. */
 export function isTransient(reply: Reply): boolean {

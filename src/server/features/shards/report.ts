@@ -1,5 +1,6 @@
 import { crc32 } from "node:zlib";
 import { overlap, type SlotRange } from "../../../base/slots.ts";
+import { DETECTOR_SCALE } from "../../../base/test_switch.ts";
 import { SINCE } from "../../../state_versions.ts";
 import {
   type Roster,
@@ -16,9 +17,9 @@ import { openAttempts } from "./source_steps.ts";
 /** Two leaders exchange reports this often, and immediately after a change. */
 export const REFRESH_MS = 900;
 export const RETRY_MS = 200;
-export const ANSWER_TIMEOUT_MS = 1000;
+export const ANSWER_TIMEOUT_MS: number = 1000 * DETECTOR_SCALE;
 /** A shard counts as down, or a difference as a problem, after this time. */
-export const GRACE_MS = 3000;
+export const GRACE_MS: number = 3000 * DETECTOR_SCALE;
 
 /** What a node says about its shard. */
 export interface ShardReport extends ShardMetadata {
