@@ -1,5 +1,4 @@
 import { assert } from "./base/assert.ts";
-import { DETECTOR_SCALE } from "./base/test_switch.ts";
 
 /**
  * The version of Redis that is reported to clients. Scripts in the log can read it, so changing it
@@ -93,37 +92,13 @@ export const SNAPSHOT_IDLE_MS = 600_000;
 // --- consensus ---------------------------------------------------------------------------------
 /** How long a command waits for a leader or its commit before it is answered with an error. */
 export const REQUEST_TIMEOUT_MS = 10_000;
-/**
- * A node counts as unreachable after this long without a message, or after an election timeout if
- * that is longer.
- */
-export const UNREACHABLE_MS: number = 1000 * DETECTOR_SCALE;
 /** A stall of this length is logged. It is shorter than the election timeout. */
 export const LOGGED_STALL_MS = 250;
-/** An iteration of the event loop, or a pause of the process, of this length is a stall. */
-export const STALL_MS: number = 1000 * DETECTOR_SCALE;
-/**
- * If one node is stalled for this long while the others are not, clients move away from it, and it
- * is replaced as the leader by an election.
- */
-export const SLOW_NODE_MS: number = 3500 * DETECTOR_SCALE;
-/**
- * A node has caught up if it needs at most this long to reach the position that the leader's log had
- * when the check began. Readiness, proxies, planned stops and snapshot transfers all check that.
- */
-export const CAUGHT_UP_MS: number = 1000 * DETECTOR_SCALE;
-/**
- * A node counts as isolated after this long without a leader, or after ISOLATED_TIMEOUTS election
- * timeouts. It then sends its clients away.
- */
-export const ISOLATED_MS: number = 4000 * DETECTOR_SCALE;
-export const ISOLATED_TIMEOUTS = 3;
 /** The polling intervals for changes that requests wait for, and for background work. */
 export const PROMPT_CHECK_MS = 10;
 export const BACKGROUND_CHECK_MS = 100;
 export const RAFT_DEFAULTS = {
   electionTimeoutMs: 400,
-  silenceScale: DETECTOR_SCALE,
   shortLeaseTimeoutMs: 220,
   heartbeatMs: 125,
   inflightMax: 4,
@@ -188,10 +163,6 @@ export const PROXY_SESSION_LIFE_MS = 120_000;
  * remaining quarter of its lifetime allows for clock differences.
  */
 export const PROXY_SESSION_CERTAIN_MS = PROXY_SESSION_LIFE_MS * 3 / 4;
-/**
- * The minimum time for which a node must be silent, or unable to serve, before a proxy leaves it.
- */
-export const PROXY_MOVE_MS: number = 700 * DETECTOR_SCALE;
 /**
  * Clients that a proxy moves to this node were already admitted by another node, so they may exceed
  * `maxclients` by this factor.

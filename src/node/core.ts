@@ -6,12 +6,13 @@ import type { Logger } from "../base/log.ts";
 import { OptionalServices } from "../base/optional_services.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import type { ClusterStatus, ClusterView } from "../commands/server/cluster_view.ts";
+import { STALL_MS } from "../base/failure_detectors.ts";
+import { DETECTOR_SCALE } from "../base/test_switch.ts";
 import {
   BACKGROUND_CHECK_MS,
   LOG_BYTES_HARD_MAX,
   PROMPT_CHECK_MS,
   RAFT_DEFAULTS,
-  STALL_MS,
 } from "../constants.ts";
 import { Raft } from "../raft/raft.ts";
 import type { RaftOptions } from "../raft/types.ts";
@@ -382,6 +383,7 @@ export class NodeCore {
       log,
       applied: ops.applied.index,
       ...RAFT_DEFAULTS,
+      silenceScale: DETECTOR_SCALE,
       unappliedBytesMax: config.memory.commandBytes / 2,
       mayHaveForgotten: log.hasUnsynced,
       // No-ops carry the random number that identifies this run of the process.

@@ -1,5 +1,6 @@
 import type { Logger } from "../base/log.ts";
-import { BACKGROUND_CHECK_MS, ISOLATED_MS, ISOLATED_TIMEOUTS } from "../constants.ts";
+import { ISOLATED_MS, ISOLATED_TIMEOUTS } from "../base/failure_detectors.ts";
+import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import { isTemporary, type Separation } from "../server/admission/separation.ts";
 import type { Loop } from "../server/loop.ts";
 import type { NodeCore } from "./core.ts";

@@ -1,5 +1,6 @@
 import { minOf } from "../base/arrays.ts";
-import { PROXY_MOVE_MS, PROXY_SESSION_CERTAIN_MS } from "../constants.ts";
+import { PROXY_MOVE_MS } from "../base/failure_detectors.ts";
+import { PROXY_SESSION_CERTAIN_MS } from "../constants.ts";
 import type { Report, ShardPorts } from "../listeners/proxied/wire.ts";
 import { hostPort } from "../runtime/addresses.ts";
 import type { HostPort } from "../transport/address.ts";

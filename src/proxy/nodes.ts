@@ -1,5 +1,5 @@
 import { maxOf } from "../base/arrays.ts";
-import { PROXY_MOVE_MS, SLOW_NODE_MS, STALL_MS } from "../constants.ts";
+import { PROXY_MOVE_MS, SLOW_NODE_MS, STALL_MS } from "../base/failure_detectors.ts";
 import { hostPort } from "../runtime/addresses.ts";
 import type { HostPort } from "../transport/address.ts";
 import { FULL, NOT_ANSWERED_YET, SILENT } from "./failures.ts";

@@ -4,7 +4,8 @@ import type { PopDelivery } from "../commands/config/pop_delivery.ts";
 import type { Notifier } from "../commands/data_context.ts";
 import type { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
 import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
-import { BACKGROUND_CHECK_MS, UNREACHABLE_MS } from "../constants.ts";
+import { UNREACHABLE_MS } from "../base/failure_detectors.ts";
+import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import type {
   Configuration,
   Entry,

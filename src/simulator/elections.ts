@@ -1,5 +1,5 @@
 import type { AcceptanceOptions } from "./acceptance.ts";
-import { SLOW_NODE_MS } from "../constants.ts";
+import { SLOW_NODE_MS } from "../base/failure_detectors.ts";
 import { ThinLinks } from "./nodes/thin_links.ts";
 import type { SimNode } from "./nodes/node.ts";
 

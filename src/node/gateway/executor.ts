@@ -4,7 +4,7 @@ import { SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import { resolve } from "../../commands/table.ts";
 import { describeTenant } from "../../commands/tenant_admin/tenant.ts";
-import { CAUGHT_UP_MS } from "../../constants.ts";
+import { CAUGHT_UP_MS } from "../../base/failure_detectors.ts";
 import { type HttpClient, senderTenant } from "../../listeners/http/auth.ts";
 import { BatchSession } from "../../listeners/http/batch_session.ts";
 import { reportOf } from "../../listeners/http/tenant_routes.ts";

@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { SLOW_NODE_MS } from "../../constants.ts";
+import { SLOW_NODE_MS } from "../../base/failure_detectors.ts";
 import { parseJson } from "../../transport/json.ts";
 
 /** A node repeats an unchanged report after this time. */

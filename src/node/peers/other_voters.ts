@@ -1,6 +1,7 @@
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
-import { CAUGHT_UP_MS, PROMPT_CHECK_MS } from "../../constants.ts";
+import { CAUGHT_UP_MS } from "../../base/failure_detectors.ts";
+import { PROMPT_CHECK_MS } from "../../constants.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";

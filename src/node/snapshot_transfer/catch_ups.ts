@@ -1,5 +1,5 @@
 import { minOf } from "../../base/arrays.ts";
-import { CAUGHT_UP_MS } from "../../constants.ts";
+import { CAUGHT_UP_MS } from "../../base/failure_detectors.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { RaftLog } from "../../storage/log/raft_log.ts";
 

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
-import { UNREACHABLE_MS } from "../../constants.ts";
+import { UNREACHABLE_MS } from "../../base/failure_detectors.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { ClientRequest } from "../clients/request.ts";

@@ -1,5 +1,5 @@
 import type { ClientConnection, Pending } from "./session.ts";
-import { ISOLATED_MS, ISOLATED_TIMEOUTS, UNREACHABLE_MS } from "../../constants.ts";
+import { ISOLATED_MS, ISOLATED_TIMEOUTS, UNREACHABLE_MS } from "../../base/failure_detectors.ts";
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import type { LoopTime } from "../cluster/loop_time.ts";
 import type { Logger } from "../../base/log.ts";

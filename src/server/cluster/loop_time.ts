@@ -1,5 +1,6 @@
 import type { Deadlines } from "../../base/deadlines.ts";
-import { PROMPT_CHECK_MS, RAFT_DEFAULTS, STALL_MS, UNREACHABLE_MS } from "../../constants.ts";
+import { STALL_MS, UNREACHABLE_MS } from "../../base/failure_detectors.ts";
+import { PROMPT_CHECK_MS, RAFT_DEFAULTS } from "../../constants.ts";
 
 /**
  * The first part of a long iteration or pause that still counts as listening. A delay this short is

@@ -1,4 +1,4 @@
-import { SLOW_NODE_MS, STALL_MS } from "../../constants.ts";
+import { SLOW_NODE_MS, STALL_MS } from "../../base/failure_detectors.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { PeerMessages } from "../peer_link.ts";
 import type { LoopTime, SlowCause } from "./loop_time.ts";

@@ -1,6 +1,6 @@
 import type { PeerMessages } from "../peer_link.ts";
 import type { NodeId, RaftStatus } from "../../raft/types.ts";
-import { UNREACHABLE_MS } from "../../constants.ts";
+import { UNREACHABLE_MS } from "../../base/failure_detectors.ts";
 import type { LoopTime } from "../cluster/loop_time.ts";
 import type { Bytes } from "../../base/bytes.ts";
 

@@ -1,6 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
-import { RAFT_DEFAULTS, UNREACHABLE_MS } from "../../../src/constants.ts";
+import { UNREACHABLE_MS } from "../../../src/base/failure_detectors.ts";
+import { RAFT_DEFAULTS } from "../../../src/constants.ts";
 import type { RaftStatus } from "../../../src/raft/types.ts";
 import { LoopTime } from "../../../src/server/cluster/loop_time.ts";
 import type { MessageHandler } from "../../../src/server/peer_link.ts";

@@ -4,7 +4,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { statusOf } from "../../../cli/admin/cluster_client.ts";
-import { SLOW_NODE_MS } from "../../../src/constants.ts";
+import { SLOW_NODE_MS } from "../../../src/base/failure_detectors.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../../src/transport/peer_connection.ts";
 import { testWhere } from "../../machine.ts";
 import { slowReads } from "../disks/slow_reads.ts";

@@ -9,7 +9,7 @@ import type { Call, ClientRequest } from "../../clients/request.ts";
 import type { ClientConnection, Session } from "../../clients/session.ts";
 import { Wait } from "../../clients/wait_queue.ts";
 import type { Rule, Verdict } from "../../admission/rule.ts";
-import { UNREACHABLE_MS } from "../../../constants.ts";
+import { UNREACHABLE_MS } from "../../../base/failure_detectors.ts";
 import { WITHDRAWN } from "../../errors.ts";
 
 /** HTTP requests, and connections without a password, share a confirmation for this long. */

@@ -6,7 +6,7 @@ import type { Waiters } from "./waiters.ts";
 import type { Writes } from "../../writes/writes.ts";
 import type { DeliveryNotices } from "../pops/delivery_notices.ts";
 import type { HeldPops } from "../pops/held_pops.ts";
-import { UNREACHABLE_MS } from "../../../constants.ts";
+import { UNREACHABLE_MS } from "../../../base/failure_detectors.ts";
 
 export interface WaiterDropsOptions {
   readonly raft: RaftCore;

@@ -1,4 +1,4 @@
-import { CAUGHT_UP_MS } from "../../../constants.ts";
+import { CAUGHT_UP_MS } from "../../../base/failure_detectors.ts";
 import type { NodeStanding } from "./standing.ts";
 
 /** A node that has caught up keeps its clients during a lag or an election of up to this length. */

@@ -4,7 +4,7 @@ import { type Separation, SEPARATION_TEXTS } from "../../admission/separation.ts
 import type { RaftGroup } from "../../group.ts";
 import { isOutdated, SINCE } from "../../../state_versions.ts";
 import type { Metadata } from "../../metadata.ts";
-import { PROXY_MOVE_MS } from "../../../constants.ts";
+import { PROXY_MOVE_MS } from "../../../base/failure_detectors.ts";
 
 /** A node's readiness to serve the clients of a proxy, as the field `standing` of its reports. */
 export type Standing =

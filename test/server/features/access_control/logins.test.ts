@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { SYSTEM_CLOCK } from "../../../../src/base/clock.ts";
 import type { RunnableCommand } from "../../../../src/commands/command.ts";
 import { resolve } from "../../../../src/commands/table.ts";
-import { UNREACHABLE_MS } from "../../../../src/constants.ts";
+import { UNREACHABLE_MS } from "../../../../src/base/failure_detectors.ts";
 import { InnerSession } from "../../../../src/server/clients/inner_session.ts";
 import { Logins } from "../../../../src/server/features/access_control/logins.ts";
 import { Wait } from "../../../../src/server/clients/wait_queue.ts";
