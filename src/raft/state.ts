@@ -63,6 +63,8 @@ export class RaftState {
   #jitter = 0;
   /** The election timeout after the connection to the leader has closed; otherwise Infinity. */
   #lostTimeoutMs = Infinity;
+  /** Whether the connection to the leader has closed since the timer was started. */
+  #isLeaderLost = false;
   /** For how long after `contactMs` the leader's lease may last, and votes are refused. */
   #voteRefusalMs: number;
   /** The latest promise of a leader to keep its lease short, which allows an earlier election. */
@@ -249,8 +251,8 @@ export class RaftState {
    */
   get baseTimeoutMs(): number {
     const { electionTimeoutMs, silenceScale = 1 } = this.options;
-    const minimumMs = this.leader === 0 ? electionTimeoutMs : silenceScale * electionTimeoutMs;
-    return Math.max(minimumMs, ROUND_TRIPS_PER_TIMEOUT * this.delayMs);
+    const scale = this.leader === 0 || this.#isLeaderLost ? 1 : silenceScale;
+    return Math.max(scale * electionTimeoutMs, ROUND_TRIPS_PER_TIMEOUT * this.delayMs);
   }
 
   /** The current randomized election timeout. A change of `delayMs` affects a running timer. */
@@ -263,6 +265,7 @@ export class RaftState {
     this.timerStartMs = this.nowMs;
     this.#jitter = this.options.random();
     this.#lostTimeoutMs = Infinity;
+    this.#isLeaderLost = false;
   }
 
   /** Notes a message from the current leader. */
@@ -274,6 +277,7 @@ export class RaftState {
     this.timerStartMs = this.nowMs;
     this.#voteRefusalMs = this.options.electionTimeoutMs;
     this.#lostTimeoutMs = Infinity;
+    this.#isLeaderLost = false;
   }
 
   /**
@@ -283,6 +287,7 @@ export class RaftState {
    * split vote. Without a promise of a short lease in this term, the usual timeout stays in effect.
    */
   onLeaderLost(spreadMs: number): void {
+    this.#isLeaderLost = true;
     const { term, timeoutMs } = this.shortLease;
     if (term !== this.term) return;
     const before = this.configuration.voters.filter((id) => id < this.id && id !== this.leader);

@@ -28,9 +28,8 @@ test("silenceScale delays only the election that follows a known leader's silenc
   withoutLeader.raft.tick(0);
   expect(standsAfterMs(withoutLeader)).toBe(usualMs);
   const closed = follower({ silenceScale: 10 });
-  closed.raft.learnShortLease(LEASE);
   closed.raft.reportUnreachable(2);
-  expect(standsAfterMs(closed)).toBe(LEASE.timeoutMs);
+  expect(standsAfterMs(closed)).toBe(usualMs);
 });
 
 describe("a short lease", () => {
