@@ -3,7 +3,7 @@ import { describe, test } from "bun:test";
 import { balsaCommand, DEFAULT_RUNTIME, hasProgram, type Runtime } from "./system/harness.ts";
 import { IS_EXHAUSTIVE, oneOf } from "./sample.ts";
 
-/** Whether `npm run test:all` runs. It runs tests on each runtime. */
+/** Whether tests run on each runtime, as they do in the gate and the long tier. */
 export const RUNS_ALL = process.env.BALSA_TEST_ALL === "1";
 
 /** A runtime for a test. */
@@ -23,7 +23,7 @@ const HOW_TO_GET: Readonly<Record<Runtime, string>> = {
   binary: "./compile.sh",
 };
 
-/** Bun only, or all runtimes with `npm run test:all`, where the executable stands for Bun. */
+/** Bun only, or all runtimes with RUNS_ALL, where the executable stands for Bun. */
 export const TURNS = turnsOf(DEFAULT_RUNTIME);
 
 /** The runtimes that can run a script. */
@@ -91,7 +91,7 @@ export function describeWithServer(...variables: readonly ServerVariable[]): typ
 function serverRequirement(variables: readonly ServerVariable[]): [boolean, string] {
   const missing = variables.filter((variable) => serverPath(variable) === "");
   const names = missing.map((variable) => `${SERVERS[variable]} in $${variable}`).join(" and ");
-  return [missing.length === 0, `${names}, which .ci/run installs`];
+  return [missing.length === 0, `${names}, which .ci/long installs`];
 }
 
 /** `test` for tests that need a program on the PATH. */

@@ -4,7 +4,8 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const ROOT = fileURLToPath(new URL("..", import.meta.url).href);
+/** The root directory of the repository. */
+export const ROOT: string = fileURLToPath(new URL("..", import.meta.url).href);
 
 /** Returns the files that are not ignored, committed or not. Paths have "/" on every system. */
 export function repositoryFiles(): string[] {

@@ -383,26 +383,6 @@ function isNotHere(place: string): boolean {
   return !place.startsWith("test/tidy.test.ts:");
 }
 
-describe("npm test", () => {
-  const { test: { pathIgnorePatterns: left } } = Bun.TOML.parse(read("test/quick.toml")) as {
-    test: { pathIgnorePatterns: string[] };
-  };
-  const tests = FILES.filter((path) => path.endsWith(".test.ts"));
-  const isIn = (path: string, pattern: string) => new Bun.Glob(pattern).match(path);
-
-  test("leaves out nothing that is not there", () => {
-    expect(left.filter((pattern) => !tests.some((path) => isIn(path, pattern)))).toEqual([]);
-  });
-
-  test("needs no program that npm install does not bring (see test/quick.toml)", () => {
-    const quick = tests.filter((path) => !left.some((pattern) => isIn(path, pattern)));
-    const helpers = "hasProgram|startRedis|RedisReference|Trio|smallDisk";
-    const programs = "redis-server|redis-cli|redis-benchmark|curl|sqlite3|strace|chromium|mount";
-    const needs = new RegExp(`\\b(${helpers})\\b|"(${programs})"`);
-    expect(linesThat(quick, needs, true).filter(isNotHere)).toEqual([]);
-  });
-});
-
 describe("the repository", () => {
   test("has a short top level", () => {
     const top = new Set(FILES.map((path) => path.split("/")[0]));
@@ -447,8 +427,8 @@ describe("the repository", () => {
 
   test("locks packages by checksum, not by the host of a registry", () => {
     const lock = read("package-lock.json");
-    // Only the link to a folder of this repository has a location.
-    expect(lock.match(/"resolved".*/g)).toEqual(['"resolved": "deploy/deno",']);
+    // Only the links to folders of this repository have a location.
+    expect(lock.match(/(?<="resolved": ").*(?=")/g)).toEqual(["deploy/exec", "deploy/deno"]);
     expect(lock).not.toMatch(/registry|https?:\/\/(?!(opencollective|github|www\.patreon))/);
   });
 

@@ -10,13 +10,9 @@ permissions:
   contents: read
 
 jobs:
-  test:
-    strategy:
-      fail-fast: false
-      matrix:
-        executable: [bun, deno]
+  gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 40
     # The tests expect Debian and root: they mount small disks and create namespaces.
     container:
       image: node:26-bookworm
@@ -32,7 +28,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: bash .ci/run ${{ matrix.executable }}
+      - run: bash .ci/run
 
   macos:
     runs-on: macos-15

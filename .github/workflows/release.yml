@@ -11,6 +11,9 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
+  long:
+    uses: ./.github/workflows/long.yml
+
   build:
     runs-on: ubuntu-24.04
     steps:
@@ -90,7 +93,7 @@ jobs:
           path: balsa-*-image-*.tar
 
   publish:
-    needs: [ci, check, image]
+    needs: [ci, long, check, image]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

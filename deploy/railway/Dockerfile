@@ -4,6 +4,7 @@ FROM node:26-slim AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
 COPY deploy/deno deploy/deno
+COPY deploy/exec deploy/exec
 RUN npm ci --ignore-scripts --no-audit --no-fund && node node_modules/bun/install.js
 COPY . .
 # --build-arg COMPILE_FLAGS=--aot compiles ahead of time.

@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { arch, platform, tmpdir } from "node:os";
@@ -73,10 +74,9 @@ function asRuntime(name: string): Runtime {
   throw new Error(`Cannot test on ${name}: choose bun, deno, node or binary`);
 }
 
-/** Kills all child processes and removes the temporary directories. */
-export function cleanupAll(): void {
-  for (const child of children) child.kill("SIGKILL");
-  children.clear();
+/** Kills all child processes and removes the temporary directories. Resolves when all have ended. */
+export function cleanupAll(): Promise<unknown> {
+  const killed = [...children].filter((child) => child.kill("SIGKILL"));
   if (process.env.BALSA_TEST_KEEP !== "1") {
     for (const path of scratch) {
       try {
@@ -87,6 +87,7 @@ export function cleanupAll(): void {
     }
   }
   scratch.clear();
+  return Promise.all(killed.map((child) => once(child, "exit")));
 }
 
 /** Creates a temporary directory, which is removed when this process exits. */

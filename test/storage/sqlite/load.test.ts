@@ -33,7 +33,7 @@ const hasBetter = existsSync(join(ROOT, "node_modules/better-sqlite3"));
 
 describe("the driver suite", () => {
   for (const { runtime, script: [program, ...args], isMissing, title } of SCRIPT_TURNS) {
-    // Only `npm run test:all` uses the package.
+    // Only the gate uses the package.
     for (const name of DRIVERS[runtime].filter((each) => RUNS_ALL || each !== "better-sqlite3")) {
       const lacks = name === "better-sqlite3" && !hasBetter;
       const why = lacks ? " (skipped without better-sqlite3, which .ci/run installs)" : "";

@@ -7,8 +7,8 @@ import { launch, type Launched, runToEnd, scratchDirectory, until } from "../har
 /** The directory with the libraries of java/pom.xml, and the Go tool; "" if they are missing. */
 export const JARS = process.env.JAVA_CLIENTS ?? "";
 export const GO = process.env.GO_TOOL ?? "";
-export const NEEDS_JARS = "Java and its clients in $JAVA_CLIENTS, which .ci/run installs";
-export const NEEDS_GO = "Go in $GO_TOOL, which .ci/run installs";
+export const NEEDS_JARS = "Java and its clients in $JAVA_CLIENTS, which .ci/long installs";
+export const NEEDS_GO = "Go in $GO_TOOL, which .ci/long installs";
 /** With the optimizer, compiling the libraries takes minutes. .ci/install has the same flags. */
 export const GO_FLAGS = [
   "-C",

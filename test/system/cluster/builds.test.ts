@@ -71,7 +71,7 @@ function errorOf(reply: Decoded): string {
   return reply instanceof RespError ? reply.text : "no error";
 }
 
-describeWhere(AOT !== "", "$BALSA_TEST_AOT, which test/all.ts builds")("three builds", () => {
+describeWhere(AOT !== "", "$BALSA_TEST_AOT, which .ci/long builds")("three builds", () => {
   let cluster: TestCluster;
   let compiled: ClusterNode;
 

@@ -7,7 +7,7 @@ import { Load, nothingIsLost, restartEach } from "./rolling.ts";
 
 afterAll(cleanupAll);
 
-/** One node on each runtime that is installed, with `npm run test:all`. */
+/** One node on each runtime that is installed, in the long tier. */
 const RUNTIMES = TURNS.filter(({ isMissing }) => !isMissing).map(({ runtime }) => runtime);
 
 const NAMES = ["a", "b", "c", "d"];

@@ -11,7 +11,7 @@ const UNSHARE = ["unshare", "--net", "--pid", "--kill-child", "--mount-proc"];
 const CONTAINER = "node";
 
 export const IMAGE_REQUIREMENT =
-  "root, namespaces, BALSA_RUNTIME=binary and $IMAGE_BASE, which .ci/run installs";
+  "root, namespaces, BALSA_RUNTIME=binary and $IMAGE_BASE, which .ci/long installs";
 export const CAN_RUN_IMAGE: boolean = BASE !== "" && harness.DEFAULT_RUNTIME === "binary" &&
   spawnSync(UNSHARE[0], [...UNSHARE.slice(1), "true"]).status === 0;
 

@@ -3,11 +3,11 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { countsOf, endOfFailures, linesToShow } from "./report.ts";
-import { cleanupAll, ROOT, scratchDirectory } from "./system/harness.ts";
+import { cleanupAll, ROOT, scratchDirectory } from "../system/harness.ts";
 
 afterAll(cleanupAll);
 
-/** Runs a test file with this body, and returns what test/all.ts would count and print. */
+/** Runs a test file with this body, and returns what the runner would count and print. */
 function run(body: string): { pass: number; skip: number; fail: number; lines: string[] } {
   const cwd = scratchDirectory();
   const machine = JSON.stringify(join(ROOT, "test/machine.ts"));
