@@ -21,10 +21,11 @@ export function before<T extends Record<K, Method>, K extends keyof T>(
   name: K,
   observer: (...args: Parameters<T[K]>) => void,
 ): void {
-  around(target, name, (original, ...args) => {
+  const original = target[name].bind(target);
+  target[name] = ((...args: Parameters<T[K]>) => {
     observer(...args);
-    return original(...args) as ReturnType<T[K]>;
-  });
+    return original(...args);
+  }) as Method as T[K];
 }
 
 /** Calls `observer` with the arguments after each call of a method. */
@@ -33,18 +34,20 @@ export function after<T extends Record<K, Method>, K extends keyof T>(
   name: K,
   observer: (...args: Parameters<T[K]>) => void,
 ): void {
-  around(target, name, (original, ...args) => {
-    const result = original(...args) as ReturnType<T[K]>;
+  const original = target[name].bind(target);
+  target[name] = ((...args: Parameters<T[K]>) => {
+    const result = original(...args);
     observer(...args);
     return result;
-  });
+  }) as Method as T[K];
 }
 
 /** Calls `observer` with each Ready that a Raft core returns. */
 export function onReady(raft: Pick<RaftCore, "ready">, observer: (ready: Ready) => void): void {
-  around(raft, "ready", (original) => {
+  const original = raft.ready.bind(raft);
+  raft.ready = () => {
     const ready = original();
     if (ready !== undefined) observer(ready);
     return ready;
-  });
+  };
 }

@@ -1,10 +1,13 @@
 import { spawn } from "node:child_process";
 import process from "node:process";
 import { createInterface } from "node:readline";
+import { RUNTIME_NAME } from "../runtime/runtime.ts";
 import { selfCommand } from "../runtime/self_command.ts";
+import { withoutRefusedOptions } from "../runtime/start_settings.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
 import { addResult, addTotals, failureReport, noTotals, type Totals } from "./report.ts";
 import { simulate, type SimulationOptions, type SimulationResult } from "./simulation.ts";
+import { SIMULATOR_TUNING } from "./tuning.ts";
 
 export interface ManyOptions {
   readonly firstSeed: number;
@@ -111,7 +114,11 @@ function startChild(
   simArgs.push("--ticks", String(ticks));
   if (nodes !== undefined) simArgs.push("--nodes", String(nodes));
   if (shards !== undefined) simArgs.push("--shards", String(shards));
-  const child = spawn(program, [...args, ...simArgs], { stdio: ["pipe", "pipe", "inherit"] });
+  const tuning = RUNTIME_NAME === "bun" ? withoutRefusedOptions(SIMULATOR_TUNING) : {};
+  const child = spawn(program, [...args, ...simArgs], {
+    env: { ...tuning, ...process.env },
+    stdio: ["pipe", "pipe", "inherit"],
+  });
   let isDone = false;
   createInterface({ input: child.stdout }).on("line", (line) => {
     const parsed = JSON.parse(line) as Report;

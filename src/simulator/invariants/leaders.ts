@@ -1,4 +1,4 @@
-import type { Message, NodeId, RaftStatus, ShortLease } from "../../raft/types.ts";
+import type { Configuration, Message, NodeId, RaftStatus, ShortLease } from "../../raft/types.ts";
 import { around, before, onReady } from "../hooks.ts";
 import type { InvariantOptions } from "./options.ts";
 
@@ -36,8 +36,8 @@ export class LeaderInvariants {
   #quorumCheckFromMs = 0;
   /** Since when the leader has been handing over. */
   #transferStartMs = Infinity;
-  /** Identifies the term and the voters while the node leads. */
-  #leadership = "";
+  /** The term and the members while the node leads. `voters` has both halves as text. */
+  #leadership: { term: number; configuration: Configuration; voters: string } | undefined;
   /** The last short lease that this node has promised to its voters. */
   #shortLease: ShortLease | undefined;
   /** The status when heartbeats were last handed out. */
@@ -96,14 +96,23 @@ export class LeaderInvariants {
 
   /** A leader must have heard from a quorum within the last `QUORUM_TIMEOUTS` election timeouts. */
   #checkQuorum({ role, term, configuration, baseTimeoutMs }: RaftStatus): void {
+    if (role !== "leader") {
+      this.#leadership = undefined;
+      return;
+    }
     const { id, violate } = this.#options;
     // Joint consensus needs a majority of each half. At other times the second half is empty.
     const halves = [configuration.voters, configuration.votersOutgoing];
-    const leadership = role === "leader" ? `${term} ${halves.join("/")}` : "";
-    if (leadership !== this.#leadership) this.#quorumCheckFromMs = this.#nowMs;
-    this.#leadership = leadership;
+    const previous = this.#leadership;
+    if (previous?.term !== term || previous.configuration !== configuration) {
+      const voters = halves.join("/");
+      if (previous?.term !== term || previous.voters !== voters) {
+        this.#quorumCheckFromMs = this.#nowMs;
+      }
+      this.#leadership = { term, configuration, voters };
+    }
     const fromMs = this.#nowMs - QUORUM_TIMEOUTS * baseTimeoutMs;
-    if (role !== "leader" || this.#quorumCheckFromMs > fromMs) return;
+    if (this.#quorumCheckFromMs > fromMs) return;
     const isHeard = (voter: NodeId) => voter === id || (this.#heardAtMs.get(voter) ?? 0) > fromMs;
     for (const voters of halves) {
       const heard = voters.filter(isHeard);

@@ -47,16 +47,16 @@ export class Invariants {
   /** Checks a message that a node is about to send. */
   checkMessage(message: Message): Violation | undefined {
     const { type, from, to, term } = message;
-    const detail = `node ${from} to ${to}, ${type} of term ${term}`;
+    const describe = () => `node ${from} to ${to}, ${type} of term ${term}`;
     const violation = (invariant: string, problem: string | undefined) =>
-      problem === undefined ? undefined : { invariant, detail: `${detail}: ${problem}` };
+      problem === undefined ? undefined : { invariant, detail: `${describe()}: ${problem}` };
 
     if (type === "append") this.#recordSent(from, to, message);
     if (LEADER_MESSAGES.has(type) && this.#cluster.leaderOf(term) !== from) {
-      return { invariant: "only a leader sends a leader's messages", detail };
+      return { invariant: "only a leader sends a leader's messages", detail: describe() };
     }
     if ((type === "vote" || type === "vote_response") && this.#cluster.isReplica(from)) {
-      return { invariant: "a replica never votes", detail };
+      return { invariant: "a replica never votes", detail: describe() };
     }
     if (type === "vote_response" && message.granted && !message.preVote) {
       return violation("votes go to complete logs", this.#voteProblem(from, to, term));

@@ -4,6 +4,7 @@ import { availableParallelism } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
+import { SIMULATOR_TUNING } from "../../../src/simulator/tuning.ts";
 import { patchesIn, ROOT, ScratchCopy } from "./scratch_copy.ts";
 import { search, seedsToTry } from "./search.ts";
 import { MUTANTS_FOLDER, readSeeds, readTests, shardsFor, storeSeed } from "./stored_seeds.ts";
@@ -21,11 +22,21 @@ const FOUND_PATH = join(ROOT, "dist/mutants_found.txt");
 /** A seed that finds a bug in the same folder counts as much as this many other findings. */
 const NEIGHBOR_WEIGHT = 10;
 
-async function runBun(cwd: string, args: readonly string[]): Promise<Run> {
+async function runBun(
+  cwd: string,
+  args: readonly string[],
+  variables: Readonly<Record<string, string>> = {},
+): Promise<Run> {
   const child = spawn(process.execPath, args, {
     cwd,
     // Servers must run from the patched source.
-    env: { ...process.env, NO_COLOR: "1", BALSA_RUNTIME: "bun", BALSA_TEST_EXHAUSTIVE: "1" },
+    env: {
+      ...variables,
+      ...process.env,
+      NO_COLOR: "1",
+      BALSA_RUNTIME: "bun",
+      BALSA_TEST_EXHAUSTIVE: "1",
+    },
     stdio: ["ignore", "pipe", "pipe"],
     timeout: TIME_OUT_MS,
   });
@@ -38,7 +49,8 @@ async function runBun(cwd: string, args: readonly string[]): Promise<Run> {
 }
 
 function simulate(path: string, name: string, seeds: readonly number[]): Promise<Run> {
-  return runBun(path, ["test/simulator/planting/run_seeds.ts", name, ...seeds.map(String)]);
+  const args = ["test/simulator/planting/run_seeds.ts", name, ...seeds.map(String)];
+  return runBun(path, args, SIMULATOR_TUNING);
 }
 
 /** The stored seeds of the bugs with the same number of shards, each as often as it counts. */
