@@ -88,11 +88,7 @@ export class Invariants {
     // After the election the logs move on, and nodes that have left the term may truncate theirs.
     if (this.#cluster.leaderOf(term) !== undefined) return undefined;
     if (own.term !== term || theirs.term !== term) return undefined;
-    const ownTerm = own.termAt(own.lastIndex) ?? 0;
-    const theirTerm = theirs.termAt(theirs.lastIndex);
-    const isComplete = theirTerm! > ownTerm ||
-      (theirTerm === ownTerm && theirs.lastIndex >= own.lastIndex);
-    return isComplete ? undefined : `${own} votes for ${theirs}`;
+    return own.isLaterThan(theirs) ? `${own} votes for ${theirs}` : undefined;
   }
 
   #ackProblem(

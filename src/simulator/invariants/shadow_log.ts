@@ -1,5 +1,6 @@
 import { crc32 } from "node:zlib";
-import type { Entry, HardState, SnapshotMeta } from "../../raft/types.ts";
+import { decodeConfiguration } from "../../raft/membership.ts";
+import type { Configuration, Entry, HardState, SnapshotMeta } from "../../raft/types.ts";
 import { configurationText } from "../invariants/raft_invariants.ts";
 
 /** What a node's disk must hold, as its log store has confirmed it. */
@@ -13,6 +14,8 @@ export class ShadowLog {
   #checksums: number[] = [];
   /** The encoded members as of an index, the latest last. */
   #configurations: { readonly index: number; readonly text: string }[] = [];
+  /** "index/term" of the entries that a truncation or a reset has removed. */
+  #removed = new Set<string>();
 
   get lastIndex(): number {
     return this.snapshotIndex + this.#terms.length;
@@ -22,6 +25,17 @@ export class ShadowLog {
   termAt(index: number): number | undefined {
     if (index === this.snapshotIndex) return this.snapshotTerm;
     return this.#terms[index - this.snapshotIndex - 1];
+  }
+
+  /** Whether this entry is on the disk, or was until it was replaced. Purged entries do not count. */
+  hasEverHeld(index: number, term: number): boolean {
+    return this.termAt(index) === term || this.#removed.has(`${index}/${term}`);
+  }
+
+  /** Whether this log is more up to date than another (section 5.4.1 of the Raft paper). */
+  isLaterThan(other: ShadowLog): boolean {
+    const termsAhead = this.termAt(this.lastIndex)! - other.termAt(other.lastIndex)!;
+    return termsAhead > 0 || (termsAhead === 0 && this.lastIndex > other.lastIndex);
   }
 
   checksumAt(index: number): number | undefined {
@@ -41,6 +55,7 @@ export class ShadowLog {
   append(entries: readonly Entry[], hardState: HardState | undefined): void {
     if (hardState !== undefined) this.#setHardState(hardState);
     if (entries.length === 0) return;
+    this.#recordRemoval(entries[0].index);
     const keptCount = entries[0].index - this.snapshotIndex - 1;
     this.#terms.length = keptCount;
     this.#checksums.length = keptCount;
@@ -64,6 +79,7 @@ export class ShadowLog {
   }
 
   reset(meta: SnapshotMeta): void {
+    this.#recordRemoval(this.snapshotIndex + 1);
     this.#terms = [];
     this.#checksums = [];
     this.snapshotIndex = meta.index;
@@ -84,6 +100,7 @@ export class ShadowLog {
     other.#terms = this.#terms.slice();
     other.#checksums = this.#checksums.slice();
     other.#configurations = this.#configurations.slice();
+    other.#removed = new Set(this.#removed);
     return other;
   }
 
@@ -103,6 +120,12 @@ export class ShadowLog {
     return `(${snapshotIndex}, ${lastIndex}] term ${term} vote ${votedFor}`;
   }
 
+  #recordRemoval(fromIndex: number): void {
+    for (let index = fromIndex; index <= this.lastIndex; index++) {
+      this.#removed.add(`${index}/${this.termAt(index)}`);
+    }
+  }
+
   #setHardState({ term, votedFor }: Pick<HardState, "term" | "votedFor">): void {
     this.term = term;
     this.votedFor = votedFor;
@@ -111,4 +134,9 @@ export class ShadowLog {
 
 export function entryChecksum(entry: Entry): number {
   return crc32(entry.data, entry.kind.length);
+}
+
+/** Decodes a `ShadowLog`'s configuration. */
+export function decodeConfigurationText(text: string): Configuration {
+  return decodeConfiguration(Uint8Array.from(text, (char) => char.charCodeAt(0)));
 }

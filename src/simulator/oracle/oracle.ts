@@ -13,7 +13,7 @@ import { MetadataOracle } from "./metadata.ts";
 import { configurationText, Invariants } from "../invariants/raft_invariants.ts";
 import { FreeOracle } from "./free_databases.ts";
 import type { Reference } from "./reference.ts";
-import { entryChecksum, ShadowLog } from "../invariants/shadow_log.ts";
+import { decodeConfigurationText, entryChecksum, ShadowLog } from "../invariants/shadow_log.ts";
 import { electionProblem, hardStateProblem } from "../invariants/votes.ts";
 import { type Timeline, Timelines } from "./timelines.ts";
 import { MemoryOracle } from "./memory.ts";
@@ -77,8 +77,8 @@ export class Oracle {
   readonly shadows = new Map<NodeId, ShadowLog>();
   /** The effect of each write in progress, which may or may not survive a crash. */
   readonly #pendingWrites = new Map<NodeId, (shadow: ShadowLog) => void>();
-  /** The last index on each node's disk before its latest write. */
-  readonly #lastIndexBeforeWrite = new Map<NodeId, number>();
+  /** By index and a leader's term: the term of the entry that this leader has sent for the index. */
+  readonly #sentTerms = new Map<number, number>();
   readonly #leaders = new Map<number, NodeId>();
   /** By index and term: each entry in any log, with its checksum and its predecessor's term. */
   readonly #seenEntries = new Map<number, { sum: number; termBefore: number; entry: Entry }>();
@@ -216,7 +216,6 @@ export class Oracle {
         }
       }
     }
-    this.#lastIndexBeforeWrite.set(id, shadow.lastIndex);
     shadow.append(entries, hardState);
     this.#pendingWrites.delete(id);
     if (entries.length > 0) this.#recordConfigurations(id, entries);
@@ -311,6 +310,7 @@ export class Oracle {
   checkMessages(messages: readonly Message[]): void {
     if (this.hasLost) return;
     for (const message of messages) {
+      if (message.type === "append") this.#recordSent(message);
       const broken = this.#invariants.checkMessage(message);
       if (broken !== undefined) this.violate(broken.invariant, broken.detail);
       const problem = this.#unpersistedClaim(message);
@@ -319,6 +319,11 @@ export class Oracle {
       const what = `node ${from} sends ${to} ${type} of term ${term}: ${problem}`;
       this.violate("no message reveals what is not persisted", what);
     }
+  }
+
+  #recordSent({ term, prevIndex, prevTerm, entries }: Extract<Message, { type: "append" }>): void {
+    this.#sentTerms.set(prevIndex * TERM_LIMIT + term, prevTerm);
+    for (const entry of entries) this.#sentTerms.set(entry.index * TERM_LIMIT + term, entry.term);
   }
 
   /** Describes what a message claims that its sender has not persisted; undefined if nothing. */
@@ -342,25 +347,24 @@ export class Oracle {
       return `durable is up to ${shadow.lastIndex}`;
     }
     if (message.type === "append_response" && message.success) {
-      // An answer to a former leader may share its write with the next leader's truncation. Its
-      // entries were durable until then, so it is only late.
-      const isLate = message.term < term &&
-        message.index <= (this.#lastIndexBeforeWrite.get(message.from) ?? 0);
-      if (shadow.lastIndex < message.index && !isLate) {
-        return `durable is up to ${shadow.lastIndex}`;
-      }
-      // A leader's own disk may lag behind its log, but holds no conflicting entries.
-      const leader = this.shadow(message.to);
-      const isLeader = this.#leaders.get(message.term) === message.to;
-      const theirs = isLeader && leader.term === message.term && shadow.term === message.term
-        ? leader.termAt(message.index)
-        : undefined;
-      const own = shadow.termAt(message.index);
-      if (theirs !== undefined && own !== undefined && theirs !== own) {
-        return `entry ${message.index} is not the leader's`;
-      }
+      return this.#unpersistedEntry(shadow, message.index, message.term);
     }
     return undefined;
+  }
+
+  /**
+   * An acknowledgement claims that the leader's entry at `index` has been on the sender's disk. A
+   * later leader may have replaced it since, which is the same as a delay in the network.
+   */
+  #unpersistedEntry(shadow: ShadowLog, index: number, leaderTerm: number): string | undefined {
+    if (index === 0) return undefined;
+    const committedTerm = this.committed[index - 1]?.term;
+    // A follower may answer with its commit index, even if this leader has not sent that entry.
+    const term = this.#sentTerms.get(index * TERM_LIMIT + leaderTerm) ?? committedTerm;
+    if (term === undefined) return `entry ${index} was neither sent nor committed`;
+    const isInSnapshot = index <= shadow.snapshotIndex && term === committedTerm;
+    if (isInSnapshot || shadow.hasEverHeld(index, term)) return undefined;
+    return `entry ${index} of term ${term} has never been on its disk, which has ${shadow}`;
   }
 
   // --- where a node stands ---------------------------------------------------------------------
@@ -587,10 +591,6 @@ export class Oracle {
     const what = `node ${id} purges up to ${index}, durable ${durable}, applied ${applied}`;
     this.violate("purged <= durable applied <= applied", what);
   }
-}
-
-function decodeConfigurationText(text: string): Configuration {
-  return decodeConfiguration(Uint8Array.from(text, (char) => char.charCodeAt(0)));
 }
 
 /** Whether each majority of one configuration shares a node with each majority of the other. */
