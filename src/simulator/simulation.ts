@@ -410,6 +410,7 @@ class Simulation {
       }
       if (!await this.#runUntil(() => dueMs < Infinity, limitMs)) break;
       if (await this.#runUntil(() => scheduler.nowMs > dueMs && this.#isExpiryDone, limitMs)) {
+        this.#oracle.metadata.expiries.checkAllReported();
         continue;
       }
       this.#reportStuck("what has expired is deleted", this.#describeNodes());

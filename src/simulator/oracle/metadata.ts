@@ -1,5 +1,6 @@
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { EntryChanges } from "../../storage/metadata/changes.ts";
+import { Expiries } from "./expiries.ts";
 import type { Reference } from "./reference.ts";
 import { CHANCE_KEY } from "../workload/commands.ts";
 import { findForeignChange, findRemovedTenantWithData } from "./tenants.ts";
@@ -10,6 +11,7 @@ import type { Violate } from "../violation.ts";
  * given entry they must be the same on all nodes, even after a restart or a snapshot.
  */
 export class MetadataOracle {
+  readonly expiries: Expiries;
   /** By index: what the first node to apply the entry had. */
   readonly #metadataTexts: string[] = [];
   readonly #changeTexts = new Map<number, string>();
@@ -19,6 +21,7 @@ export class MetadataOracle {
   constructor(reference: Reference, violate: Violate) {
     this.#reference = reference;
     this.#violate = violate;
+    this.expiries = new Expiries(reference, violate);
   }
 
   /** A node has just applied an entry. */
@@ -26,8 +29,10 @@ export class MetadataOracle {
     this.#compareMetadata(id, index, storage);
     const { metadata } = storage;
     const [entry] = metadata.changes.read(index - 1);
-    if (entry?.index !== index) return this.compareChanges(id, { index, changes: [] });
-    this.compareChanges(id, entry);
+    const changes = entry?.index === index ? entry.changes : [];
+    this.compareChanges(id, { index, changes });
+    this.expiries.onApplied(index, reportedBy(changes));
+    if (entry?.index !== index) return;
     const { senders, putBacks } = this.#reference;
     const foreign = findForeignChange(
       entry.changes,
@@ -68,19 +73,13 @@ export class MetadataOracle {
 
   /** The changes that a node reports for an entry must be those that the reference has seen. */
   compareChanges(id: number, { index, changes }: Pick<EntryChanges, "index" | "changes">): void {
-    // Keys are "db/key", with a database of one digit. A database alone stands for a flush.
-    const reported = new Set(
-      changes.map(({ kind, db, key }) => kind === "flush" ? db : `${db}/${key}`),
-    );
-    // Keys that the reference does not model share the entry's quota of deletions.
-    if (changes.some(({ kind, db }) => kind === "expired" && db >= 2)) {
-      this.#reference.recordQuotaUsed(index, reported);
-    }
+    const reported = reportedBy(changes);
+    // A modelled database has one digit.
     const mayHaveChanged = this.#reference.changedBy(index);
     for (const key of mayHaveChanged) {
       if (reported.has(key) || reported.has(Number(key[0]))) continue;
       if (!this.#reference.isChangedBy(key, index)) continue;
-      if (this.#reference.mayDeleteExpired(key, index)) continue;
+      if (this.#reference.hasExpired(key, index)) continue;
       this.#violate(
         "the change feed lists exactly the changed keys",
         `node ${id} at ${index}: not ${key}`,
@@ -89,7 +88,7 @@ export class MetadataOracle {
     for (const { kind, db, key } of changes) {
       const isModelled = db < 2 && key !== CHANCE_KEY && kind !== "flush";
       if (!isModelled || mayHaveChanged.has(`${db}/${key}`)) continue;
-      if (this.#reference.mayDeleteExpired(`${db}/${key}`, index)) continue;
+      if (this.#reference.hasExpired(`${db}/${key}`, index)) continue;
       this.#violate(
         "the change feed lists exactly the changed keys",
         `node ${id} at ${index}: ${db}/${key} has not`,
@@ -112,6 +111,11 @@ export class MetadataOracle {
       );
     }
   }
+}
+
+/** The changed keys as "db/key". The number of a database stands for its flush. */
+function reportedBy(changes: EntryChanges["changes"]): Set<string | number> {
+  return new Set(changes.map(({ kind, db, key }) => kind === "flush" ? db : `${db}/${key}`));
 }
 
 /** The smaller parts as text. Rows are sorted, because their row numbers may differ by node. */

@@ -38,6 +38,8 @@ export interface Version {
   readonly at: Position;
   readonly value: Bytes | undefined;
   readonly expireAtMs: number;
+  /** Whether the key has expired at `at`. A node may delete it in that entry, or in a later one. */
+  readonly isExpiry: boolean;
 }
 
 /** How far the commands of a node have been applied. */
@@ -96,12 +98,6 @@ export class Reference {
   readonly #idempotentReplies = new Map<Bytes, IdempotentReply>();
   /** By node: the indexes of the entries with a chunk of one of its large commands, in order. */
   readonly chunkIndexes: Map<number, number[]> = new Map();
-  /** The keys that have expired since the last entry that did not defer expiry. */
-  readonly #expiredUndeleted = new Set<string>();
-  /** By index: `#expiredUndeleted` at the start of that entry's commands, unless it was empty. */
-  readonly #deferredByIndex = new Map<number, ReadonlySet<string>>();
-  /** The expiries whose deletion an entry has left to a later one. */
-  readonly #beyondQuota = new Set<Version>();
   /** The elements that blocking commands have popped. */
   readonly #blockedPops = new Set<Bytes>();
   /** Tokens of commands that were answered as not done. */
@@ -150,15 +146,13 @@ export class Reference {
       this.#dropChunksExcept(memberIds(decodeConfiguration(entry.data)));
     }
     if (entry.kind !== "normal") return;
-    const { timeMs, wallAheadMs, defersExpiry, segments } = decodeBatch(entry.data);
-    const previousTimeMs = this.#logTimeMs;
+    const { timeMs, wallAheadMs, segments } = decodeBatch(entry.data);
     if (!this.#hasWallOffsets || wallAheadMs !== undefined) {
       this.#logTimeMs = Math.max(this.#logTimeMs, Math.floor(timeMs));
     }
     // The entry that raises the version is the first of its format.
     this.#hasWallOffsets ||= wallAheadMs !== undefined;
-    // An entry's quota of deletions follows the elapsed time, so one without any may leave keys.
-    this.#expire(defersExpiry === true || this.#logTimeMs === previousTimeMs);
+    this.#expire();
     for (const segment of segments) this.#applySegment(entry.index, segment);
   }
 
@@ -243,26 +237,9 @@ export class Reference {
     return this.#changedKeys.get(index) ?? NO_KEYS;
   }
 
-  /**
-   * Whether an entry may or may not delete an expired key. A deferred deletion happens when a
-   * command writes to the key, or else in the next entry that neither defers expiry nor uses up its
-   * quota of deletions.
-   */
-  mayDeleteExpired(key: string, index: number): boolean {
-    const version = versionAt(this.#versions.get(key) ?? [], endOf(index));
-    if (version === undefined || version.value !== undefined) return false;
-    return this.#deferredByIndex.get(index)?.has(key) === true || this.#beyondQuota.has(version);
-  }
-
-  /** An entry may have used up its quota of deletions, and has deleted only the `reported` keys. */
-  recordQuotaUsed(index: number, reported: ReadonlySet<unknown>): void {
-    for (const key of [...this.#deferredByIndex.get(index) ?? [], ...this.changedBy(index)]) {
-      // Expiry has the position of the entry itself, ahead of its commands.
-      const version = versionAt(this.#versions.get(key) ?? [], index);
-      if (version !== undefined && version.value === undefined && !reported.has(key)) {
-        this.#beyondQuota.add(version);
-      }
-    }
+  /** Whether a key has expired by the end of an entry, and no command has written it since. */
+  hasExpired(key: string, index: number): boolean {
+    return versionAt(this.#versions.get(key) ?? [], endOf(index))?.isExpiry === true;
   }
 
   /** Whether an entry has changed a key. */
@@ -549,17 +526,12 @@ export class Reference {
     return old === undefined ? "nil" : `$${old}`;
   }
 
-  /** Keys expire on time, also if the entry defers their deletion. */
-  #expire(isDeferred: boolean): void {
-    const undeleted = this.#expiredUndeleted;
+  /** Keys expire on time, whichever entry deletes them. */
+  #expire(): void {
     for (const [key, atMs] of this.#expiring) {
       // A key lives through the millisecond of its expiry.
-      if (atMs >= this.#logTimeMs) continue;
-      this.#put(key, undefined);
-      if (isDeferred) undeleted.add(key);
+      if (atMs < this.#logTimeMs) this.#put(key, undefined, NO_EXPIRY, /* isExpiry */ true);
     }
-    if (undeleted.size > 0) this.#deferredByIndex.set(this.#position, new Set(undeleted));
-    if (!isDeferred) undeleted.clear();
   }
 
   /** The present value of "db/key". A collection is text: a list begins with "l". */
@@ -568,12 +540,12 @@ export class Reference {
     return versions?.[versions.length - 1].value;
   }
 
-  #put(key: string, value: Bytes | undefined, expireAtMs = NO_EXPIRY): void {
+  #put(key: string, value: Bytes | undefined, expireAtMs = NO_EXPIRY, isExpiry = false): void {
     const versions = getOrCreate(this.#versions, key, () => []);
     const at = this.#position;
     getOrCreate(this.#changedKeys, Math.floor(at), () => new Set<string>()).add(key);
     if (versions.at(-1)?.at === at) versions.pop();
-    versions.push({ at, value, expireAtMs });
+    versions.push({ at, value, expireAtMs, isExpiry });
     if (value !== undefined && expireAtMs !== NO_EXPIRY) this.#expiring.set(key, expireAtMs);
     else this.#expiring.delete(key);
   }
