@@ -49,6 +49,8 @@ const SIM_FLAGS = {
   child: switchFlag("internal: report to a parent process as JSON"),
 } as const satisfies FlagTable;
 
+const VOID_EXIT_CODE = 3;
+
 /** The time between two progress lines. */
 const PROGRESS_MS = 2000;
 
@@ -58,9 +60,11 @@ Runs clusters of this program in one process, in virtual time, with networks, di
 clocks that fail, and checks data and replies after every step. The same seed always gives
 the same run.
 
-Exit code 0: no violation. Exit code 1: a violation, with its seed and the end of its trace.`;
+Exit code 0: no violation. Exit code 1: a violation, with its seed and the end of its trace.
+Exit code 3: all runs are void, or more than one and over 1 % of them. A run is void if the
+simulator has broken a premise of its own, such as that a majority keeps its data.`;
 
-/** `balsa sim`. Returns the exit code: 1 when an invariant was violated. */
+/** `balsa sim`. Returns the exit code: 1 for a violation, and 3 for too many void runs. */
 export async function sim(args: readonly string[]): Promise<number> {
   const { settings, positionals } = parseCommandLine(SIM_FLAGS, {
     args,
@@ -76,7 +80,7 @@ export async function sim(args: readonly string[]): Promise<number> {
   if (settings.trace) return await printTrace({ seed: firstSeed, ticks, nodes, shards });
   const { runAsChild, runMany } = await import("../src/simulator/many.ts");
   if (settings.child) return await runAsChild({ firstSeed, seeds, ticks, nodes, shards });
-  const { summary } = await import("../src/simulator/report.ts");
+  const { hasTooManyVoidRuns, summary } = await import("../src/simulator/report.ts");
   console.log(`seeds ${firstSeed}..${firstSeed + seeds - 1}, ${ticks} ticks each`);
   const startMs = performance.now();
   let lastPrintedMs = startMs;
@@ -101,6 +105,10 @@ export async function sim(args: readonly string[]): Promise<number> {
     console.log(`FAILED after ${seconds} s`);
     return 1;
   }
+  if (hasTooManyVoidRuns(result.totals)) {
+    console.log(`VOID after ${seconds} s: the simulator has broken its own premises`);
+    return VOID_EXIT_CODE;
+  }
   console.log(`no violation, ${seconds} s`);
   return 0;
 }
@@ -112,5 +120,5 @@ async function printTrace(options: Omit<SimulationOptions, "real">): Promise<num
   console.log(`hash ${trace.hash.toString(16).padStart(8, "0")}`);
   if (violation === undefined) return 0;
   console.log(`${violation.invariant}: ${violation.detail}`);
-  return 1;
+  return violation.isPremise ? VOID_EXIT_CODE : 1;
 }

@@ -222,8 +222,12 @@ export class Acceptance {
   async #awaitStableVoters(): Promise<boolean> {
     const { world, within, reportStuck } = this.#options;
     const areVotersPresent = () =>
-      this.#voters.length > 0 && world.oracle.configuration!.learners.every(this.#staysLearner) &&
-      this.#voters.every((id) => this.#nodeOf(id) !== undefined);
+      this.#voters.length > 0 && world.oracle.configuration!.learners.every((id) =>
+        isReplica(world.oracle.configuration!, id)
+      ) &&
+      this.#voters.every((id) =>
+        this.#nodeOf(id) !== undefined
+      );
     // Wait for all connections, because a request may time out before the next attempt to connect.
     const isStable = () => areVotersPresent() && this.#voters.every((id) => this.#reachesAll(id));
     if (await within(LIMIT_MS, isStable)) return true;
@@ -234,23 +238,11 @@ export class Acceptance {
     return reportStuck(invariant, `voters ${voters}, learners ${learners}`);
   }
 
-  /** Whether a learner is not going to become a voter. */
-  readonly #staysLearner = (learner: number): boolean =>
-    isReplica(this.#options.world.oracle.configuration!, learner) || this.#isUnusedId(learner);
-
-  /** Whether an id is unused: its node asked again, and was removed under its new id. */
-  readonly #isUnusedId = (id: number): boolean => {
-    const { nodes, oracle } = this.#options.world;
-    const addresses = oracle.configuration!.addresses;
-    const node = nodes.find(({ address }) => address === addresses[id]);
-    return node !== undefined && node.id !== 0 && addresses[node.id] === undefined;
-  };
-
   #reachesAll(id: number): boolean {
     const { group, core } = this.#nodeOf(id) ?? {};
     if (group === undefined || core === undefined) return false;
     const { members } = core.cluster.view(group).status();
-    return members.every(({ id, isConnected }) => isConnected || this.#isUnusedId(id));
+    return members.every(({ isConnected }) => isConnected);
   }
 
   /** A voter that is asked to lead becomes the leader, while reads continue. */

@@ -220,6 +220,7 @@ export class SimBackups {
       clockRules: { rate: 1, wallOffsetMs: 0 },
       random: () => random.next(),
       onEnter: () => {},
+      voidRun: (premise, detail) => oracle.voidRun(premise, detail),
       onError: (_, error) => oracle.violate("a backup can be restored", String(error)),
       mix: () => {},
     });

@@ -37,7 +37,7 @@ export async function traceSeed(
   return await simulate({ ...options, real: await loadSqlite(), isTraced: true });
 }
 
-/** Runs seeds in this process, until one fails. */
+/** Runs seeds in this process, until one fails. Void runs are only counted. */
 export async function runSeeds(options: ManyOptions): Promise<ManyResult> {
   const { firstSeed, seeds, ticks, nodes, shards, progress } = options;
   const real = await loadSqlite();
@@ -47,7 +47,7 @@ export async function runSeeds(options: ManyOptions): Promise<ManyResult> {
       throw new Error(`Seed ${seed}: the simulator itself fails`, { cause: error });
     });
     addResult(totals, result);
-    if (result.violation !== undefined) {
+    if (result.violation !== undefined && !result.violation.isPremise) {
       // Runs the seed again, with each message in the trace.
       const tracedResult = await simulate({ seed, ticks, nodes, shards, real, isTraced: true });
       return { totals, failure: failureReport(tracedResult, options) };

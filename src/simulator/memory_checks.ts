@@ -48,7 +48,7 @@ export class MemoryInvariants {
     });
     before(raft, "tick", (nowMs) => {
       this.#leaderSeenMs ??= nowMs;
-      // Raft's time never goes back. A simulated clock does if a fault ends during slow work.
+      // Raft ignores a time before its last tick.
       this.#nowMs = Math.max(this.#nowMs, nowMs);
     });
     before(raft, "persisted", (token) => {

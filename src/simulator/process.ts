@@ -31,6 +31,8 @@ export interface ProcessOptions {
    */
   readonly onEnter: (process: Process) => void;
   readonly onError: (process: Process, error: unknown) => void;
+  /** Reports that a premise of the simulator does not hold. */
+  readonly voidRun: (premise: string, detail: string) => void;
   /** Adds a value to the hash of the run's trace, which shows whether a run is deterministic. */
   readonly mix: (value: number) => void;
 }
@@ -64,8 +66,8 @@ export class Process {
   readonly #startMs: number;
   /** Until then the process does nothing: it is stopped, or waits for its disk. */
   #blockedUntilMs = 0;
-  /** The total time of all stops, up to `#blockedUntilMs`. Overlapping stops count once. */
-  #totalStopMs = 0;
+  /** When its last work ends, by true time. Its clocks have shown that time already. */
+  #workEndMs = 0;
   /** The length of all suspensions of the machine, and the end of the last one. */
   #totalSuspendMs = 0;
   #wakesAtMs = 0;
@@ -98,11 +100,6 @@ export class Process {
     return this.#blockedUntilMs > this.#options.scheduler.nowMs;
   }
 
-  /** How long the process has been stopped so far, by true time. */
-  get stoppedMs(): number {
-    return this.#totalStopMs - Math.max(0, this.#blockedUntilMs - this.#options.scheduler.nowMs);
-  }
-
   /** Whether the process is blocked, or has queued events. */
   get isBehind(): boolean {
     return this.isBlocked || this.#queuedEvents.length > 0 || this.#queuedTimers.length > 0;
@@ -110,8 +107,6 @@ export class Process {
 
   /** Stops the process until the true time `untilMs`, like SIGSTOP and SIGCONT. */
   block(untilMs: number): void {
-    const fromMs = Math.max(this.#blockedUntilMs, this.#options.scheduler.nowMs);
-    this.#totalStopMs += Math.max(0, untilMs - fromMs);
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, untilMs);
     this.#options.scheduler.at(this.#blockedUntilMs, () => this.#runNextQueued());
   }
@@ -130,12 +125,13 @@ export class Process {
     this.block(this.#wakesAtMs);
   }
 
+  /** Ends a stop or a suspension. Work in progress still takes its time. */
   unblock(): void {
     this.#totalSuspendMs = this.#suspendedSoFarMs;
     this.#wakesAtMs = 0;
-    this.#totalStopMs = this.stoppedMs;
     this.#blockedUntilMs = 0;
-    this.#runNextQueued();
+    if (this.#workEndMs > this.#options.scheduler.nowMs) this.block(this.#workEndMs);
+    else this.#runNextQueued();
   }
 
   /** Runs something in the process: now, or when it runs again. */
@@ -162,12 +158,18 @@ export class Process {
 
   /** Ends the current work, and blocks the process for the time that the work took. */
   settle(): void {
-    if (this.lagMs > 0) this.block(this.#options.scheduler.nowMs + this.lagMs);
+    if (this.lagMs === 0) return;
+    this.#workEndMs = Math.max(this.#workEndMs, this.sendMs);
+    this.block(this.sendMs);
     this.lagMs = 0;
   }
 
   #run(run: () => void): void {
     this.lastActiveMs = this.#options.scheduler.nowMs;
+    if (this.sendMs < this.#workEndMs) {
+      const detail = `${this.host} runs at ${this.sendMs}, after ${this.#workEndMs}`;
+      this.#options.voidRun("a monotonic clock never goes back", detail);
+    }
     this.#options.onEnter(this);
     try {
       run();

@@ -1,21 +1,29 @@
 import type { SimulationOptions } from "./options.ts";
 import type { SimulationResult } from "./simulation.ts";
 
+const VOID_SHARE_MAX = 0.01;
+
 /** The totals of many seeds. */
 export interface Totals {
   seeds: number;
   ticks: number;
+  /** One line for each void run. */
+  readonly voidRuns: string[];
   readonly counts: Record<string, number>;
   readonly coverage: Record<string, number>;
 }
 
 export function noTotals(): Totals {
-  return { seeds: 0, ticks: 0, counts: {}, coverage: {} };
+  return { seeds: 0, ticks: 0, voidRuns: [], counts: {}, coverage: {} };
 }
 
 export function addResult(totals: Totals, result: SimulationResult): void {
   totals.seeds++;
   totals.ticks += result.ticks;
+  const { seed, violation } = result;
+  if (violation?.isPremise) {
+    totals.voidRuns.push(`seed ${seed} is void: ${violation.invariant}: ${violation.detail}`);
+  }
   addCounts(totals.counts, Object.entries(result.counts));
   addCounts(totals.coverage, result.coverage);
 }
@@ -23,12 +31,18 @@ export function addResult(totals: Totals, result: SimulationResult): void {
 export function addTotals(totals: Totals, more: Totals): void {
   totals.seeds += more.seeds;
   totals.ticks += more.ticks;
+  totals.voidRuns.push(...more.voidRuns);
   addCounts(totals.counts, Object.entries(more.counts));
   addCounts(totals.coverage, Object.entries(more.coverage));
 }
 
+/** Whether void runs leave too little of a result: all runs are void, or more than one and 1 %. */
+export function hasTooManyVoidRuns({ seeds, voidRuns: { length } }: Totals): boolean {
+  return length === seeds || length > Math.max(1, seeds * VOID_SHARE_MAX);
+}
+
 /** The summary in lines: seeds, ticks, what happened, and how often each fault came. */
-export function summary({ seeds, ticks, counts, coverage }: Totals): string {
+export function summary({ seeds, ticks, voidRuns, counts, coverage }: Totals): string {
   const countOf = (name: string) => (counts[name] ?? 0).toLocaleString("en");
   const timesOf = (...names: string[]) =>
     names.reduce((sum, name) => sum + (coverage[name] ?? 0), 0).toLocaleString("en");
@@ -47,11 +61,14 @@ export function summary({ seeds, ticks, counts, coverage }: Totals): string {
     `snapshots installed ${countOf("snapshots")}, frames ${countOf("frames")}`,
   ];
   return [
-    `seeds ${seeds.toLocaleString("en")}, ticks ${ticks.toLocaleString("en")}`,
+    `seeds ${seeds.toLocaleString("en")}, ticks ${
+      ticks.toLocaleString("en")
+    }, void runs ${voidRuns.length}`,
     // A run with shards has only coverage.
     ..."operations" in counts ? groupLines : [],
     "coverage:",
     ...wrapped(kinds, 98),
+    ...voidRuns,
   ].join("\n");
 }
 

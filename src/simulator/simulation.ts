@@ -4,6 +4,7 @@ import { commands } from "../commands/table.ts";
 import { nextMetadataExpiryMs } from "../server/metadata.ts";
 import { STATE_VERSION_NEWEST } from "../state_versions.ts";
 import { Acceptance, type AcceptanceOptions } from "./acceptance.ts";
+import { awaitAnswers } from "./answers.ts";
 import { SimBackups } from "./backups.ts";
 import { type Drain, drainLater, loadDrain } from "./drain.ts";
 import { FREE_DBS } from "./oracle/free_databases.ts";
@@ -13,7 +14,8 @@ import type { Waiter } from "./oracle/reference_waiters.ts";
 import { DRIFT_MAX } from "./process.ts";
 import { reclaimAndCountPurgedRows, unfinishedWork } from "./idle_checks.ts";
 import type { SimulationOptions, SimulationResult } from "./options.ts";
-import { RequestDeadlines } from "./request_deadlines.ts";
+import { Operator } from "./operator.ts";
+import { canRecover, findActiveFault, survivingLogs } from "./premises.ts";
 import { Scheduler } from "./scheduler.ts";
 import { type ClientRules, SimClient } from "./clients/client.ts";
 import { Sequences } from "./clients/sequences.ts";
@@ -25,6 +27,7 @@ import { Trace } from "./trace.ts";
 import { Oracle } from "./oracle/oracle.ts";
 import { Workload } from "./clients/workload.ts";
 import { verifyUntilSound } from "./verification.ts";
+import { brokenPremise, LIVENESS } from "./violation.ts";
 import { type OpenSession, World } from "./world.ts";
 import {
   crashMajority,
@@ -101,7 +104,7 @@ class Simulation {
   readonly #oracle = new Oracle();
   readonly #world: World;
   readonly #workload: Workload;
-  readonly #deadlines: RequestDeadlines;
+  readonly #operator: Operator;
   readonly #rules: NodeRules;
   readonly #clients: SimClient[] = [];
   readonly #isOnFiles: boolean;
@@ -133,7 +136,7 @@ class Simulation {
       drawNetRules(random, this.#rules.regionMs),
     );
     this.#world = new World(this.#scheduler, network, this.#oracle, trace);
-    this.#deadlines = new RequestDeadlines(this.#world, this.#rules.requestTimeoutMs);
+    this.#operator = new Operator(this.#world);
     // The expensive checks of the data run only on a sample.
     const sampling = new Prng(random.nextUint32());
     this.#world.memoryShare = MEMORY_SHARES[seed % MEMORY_SHARES.length];
@@ -168,6 +171,10 @@ class Simulation {
     if (this.#invariantsHold) await this.#recover();
     if (this.#oracle.violation === undefined && this.#oracle.hasLost) await this.#recoverFromLoss();
     else if (this.#invariantsHold) await this.#endWithLoss();
+    // Nobody pushes any more for the clients that are blocked.
+    if (this.#oracle.violation === undefined) {
+      await this.#awaitAnswers(({ isLive, blocked }) => isLive && blocked === undefined);
+    }
     return this.#result();
   }
 
@@ -192,7 +199,7 @@ class Simulation {
     this.#nemesis?.heal();
     for (const client of this.#clients) client.stop();
     this.#world.memoryShare = 0;
-    await recoverFromLoss(this.#lossOptions());
+    await this.#expectRecovery(() => recoverFromLoss(this.#lossOptions()));
   }
 
   async #endWithLoss(): Promise<void> {
@@ -354,10 +361,10 @@ class Simulation {
         return isReached();
       }
       scheduler.take()!();
+      this.#operator.step();
       if (drainNow !== undefined) drainNow();
       else await drainLater();
       this.#world.check();
-      this.#deadlines.check();
       if (isReached()) return true;
     }
     return false;
@@ -367,34 +374,61 @@ class Simulation {
     return this.#runUntil(isReached, this.#scheduler.nowMs + ms);
   }
 
+  /**
+   * Runs the checks that a cluster returns from the random faults. If it is stuck, the run is void
+   * unless the true state allows a recovery. That is judged last, because a damaged node may give up
+   * its log long after the faults have healed.
+   */
+  async #expectRecovery<T>(check: () => Promise<T>): Promise<T> {
+    const result = await check();
+    const { violation, commit } = this.#oracle;
+    const isStuck = violation?.invariant.startsWith(LIVENESS) === true;
+    if (violation !== undefined && !isStuck) return result;
+    const fault = findActiveFault(this.#world);
+    if (fault !== undefined) this.#oracle.violation = brokenPremise("all faults are healed", fault);
+    else if (isStuck && commit > 0 && !canRecover(survivingLogs(this.#world))) {
+      this.#oracle.violation = brokenPremise("a majority keeps its data", this.#describeNodes());
+    }
+    return result;
+  }
+
   /** Heals all faults: then there must be progress. */
   async #recover(): Promise<void> {
-    const { nowMs } = this.#scheduler;
     this.#nemesis!.heal();
     for (const client of this.#clients) client.stop();
-    // A cluster that is not founded yet needs time for its requests, which may wait for long.
-    const foundedByMs = nowMs + (this.#oracle.commit === 0 ? CONVERGE_MS : 0);
-    // A randomized election timeout is up to twice the base timeout.
-    const leaderByMs = foundedByMs + LEADER_TIMEOUTS * 2 * this.#world.baseTimeoutMs;
-    const hasLeader = await this.#runUntil(() => this.#world.leader !== undefined, leaderByMs);
-    if (!hasLeader) {
-      return this.#reportStuck("a leader within 20 election timeouts", "there is none");
-    }
-    if (!await this.#within(CONVERGE_MS, () => this.#isConverged())) {
-      return this.#reportStuck("all nodes converge", this.#describeNodes());
-    }
-    const options = this.#acceptanceOptions();
-    const missing = () => this.#world.subscribers.describeMissing((node) => this.#isMember(node));
-    if (missing() !== undefined && !await options.within(CONVERGE_MS, () => !missing())) {
-      return this.#oracle.violate("no message is lost silently", missing() ?? "");
-    }
-    if (!await verifyUntilSound(options)) return;
+    const options = await this.#expectRecovery(() => this.#awaitHealth());
+    if (options === undefined || !this.#invariantsHold) return;
     await this.#serveAll();
     if (this.#invariantsHold) await new Acceptance(options).run();
     if (this.#invariantsHold && await this.#checkExpiry()) await this.#checkIdle(options);
     const leader = this.#world.leader;
     if (!this.#invariantsHold || leader === undefined) return;
     if (this.#options.seed % SEQUENCES_EVERY === 0) await new Sequences(options, leader).run();
+  }
+
+  /**
+   * Waits for a leader, equal data and the end of all repairs. Returns the options for the further
+   * checks, or undefined after a violation.
+   */
+  async #awaitHealth(): Promise<AcceptanceOptions | undefined> {
+    const { nowMs } = this.#scheduler;
+    // A cluster that is not founded yet needs time for its requests, which may wait for long.
+    const foundedByMs = nowMs + (this.#oracle.commit === 0 ? CONVERGE_MS : 0);
+    // A randomized election timeout is up to twice the base timeout.
+    const leaderByMs = foundedByMs + LEADER_TIMEOUTS * 2 * this.#world.baseTimeoutMs;
+    const hasLeader = await this.#runUntil(() => this.#world.leader !== undefined, leaderByMs);
+    if (!hasLeader) {
+      return void this.#reportStuck("a leader within 20 election timeouts", "there is none");
+    }
+    if (!await this.#within(CONVERGE_MS, () => this.#isConverged())) {
+      return void this.#reportStuck("all nodes converge", this.#describeNodes());
+    }
+    const options = this.#acceptanceOptions();
+    const missing = () => this.#world.subscribers.describeMissing((node) => this.#isMember(node));
+    if (missing() !== undefined && !await options.within(CONVERGE_MS, () => !missing())) {
+      return void this.#oracle.violate("no message is lost silently", missing() ?? "");
+    }
+    return await verifyUntilSound(options) ? options : undefined;
   }
 
   /** Expired keys must be deleted, even if nobody reads or writes; false if they are not. */
@@ -486,7 +520,9 @@ class Simulation {
 
   /** Each member must accept a write, and answer it. */
   async #serveAll(): Promise<void> {
-    if (!await this.#serveWaiters() || !await this.#answerAll()) return;
+    if (!await this.#serveWaiters()) return;
+    await this.#within(1, () => false);
+    if (!await this.#answerAll()) return;
     const limitMs = this.#scheduler.nowMs + CONVERGE_MS;
     const pendingNodes = new Set(this.#world.nodes.filter((node) => this.#isMember(node)));
     for (const node of pendingNodes) {
@@ -506,24 +542,14 @@ class Simulation {
     this.#reportStuck("all nodes converge", this.#describeNodes());
   }
 
-  /**
-   * Waits until all requests are answered; false if one is not. `#deadlines` bounds the wait, except
-   * for commands that block until they are served.
-   */
+  /** Waits until all requests are answered; false if one is not. */
   async #answerAll(): Promise<boolean> {
-    await this.#within(1, () => false);
-    const blocked = () =>
-      [...this.#world.unanswered].filter((each) => each.blocked && this.#isOpen(each))
-        .map((each) => each.operations[0]);
-    while (this.#invariantsHold && this.#hasOpenSession) {
-      const blockedBefore = blocked();
-      await this.#within(CONVERGE_MS, () => !this.#hasOpenSession);
-      const stuck = blocked().find((operation) => blockedBefore.includes(operation));
-      if (stuck !== undefined && this.#invariantsHold) {
-        this.#reportStuck("blocked clients are served", stuck.argv.join(" "));
-      }
-    }
-    return this.#invariantsHold;
+    return this.#invariantsHold && await this.#awaitAnswers((session) => this.#isOpen(session));
+  }
+
+  #awaitAnswers(isOwed: (session: OpenSession) => boolean): Promise<boolean> {
+    const within = (ms: number, isReached: () => boolean) => this.#within(ms, isReached);
+    return awaitAnswers({ world: this.#world, within }, isOwed);
   }
 
   /** No client that is gone may stay blocked, and all others must be served; else false. */
@@ -577,7 +603,7 @@ class Simulation {
   }
 
   #reportStuck(invariant: string, detail: string): void {
-    this.#oracle.violate(`liveness: ${invariant}`, detail);
+    this.#oracle.violate(`${LIVENESS}${invariant}`, detail);
   }
 
   /** Whether no expired key is left, and no remembered reply whose time is over. */

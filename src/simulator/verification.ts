@@ -25,7 +25,8 @@ export async function verifyUntilSound(options: AcceptanceOptions): Promise<bool
     outcome = await verify(options);
     const suspects = outcome?.members.filter(({ result }) => result !== "ok");
     if (suspects?.some(({ id, result }) => result !== "unverified" && !damagedIds.includes(id))) {
-      return reportStuck("a verification blames only damaged nodes", JSON.stringify(outcome));
+      world.oracle.violate("a verification blames only damaged nodes", JSON.stringify(outcome));
+      return false;
     }
     const isGone = (id: number): boolean => world.nodes.every(({ lastId }) => lastId !== id);
     if (suspects?.every(({ id }) => isGone(id))) return true;

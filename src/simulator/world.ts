@@ -25,8 +25,7 @@ import type { Process } from "./process.ts";
 const CLUSTER_ID = "5".repeat(32);
 
 /** A client's connection, as far as the checks of its unanswered requests need it. */
-export interface OpenSession
-  extends Pick<Session, "id" | "db" | "blocked" | "largeInProgress" | "pendingLog"> {
+export interface OpenSession extends Pick<Session, "id" | "db" | "blocked"> {
   readonly isLive: boolean;
   readonly node: SimNode;
   readonly process: Process;
@@ -189,6 +188,13 @@ export class World {
     this.count(message);
     if (message === TIME_UNKNOWN) this.time.onTimeGuessed(node.group!.leadership.term);
     this.onEvent(node, message);
+  }
+
+  /** A process has ended, and with it the connections of its clients. */
+  dropSessionsOf(process: Process): void {
+    for (const session of this.unanswered) {
+      if (session.process === process) this.unanswered.delete(session);
+    }
   }
 
   nextSessionId(): number {

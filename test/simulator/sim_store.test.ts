@@ -34,6 +34,7 @@ function machineOf(seed: number): { machine: MemoryMachine; boot(): void } {
         onError: (_, error) => {
           throw error;
         },
+        voidRun: () => {},
         mix: () => {},
       }),
     );

@@ -380,13 +380,7 @@ export class SimSession extends Session implements ClientConnection {
       const [next] = this.#pendingOperations;
       next.takenAt = group.ops.applied.index;
       next.needsDisks = this.#needsDisks;
-      const queued = next.argv[0] === "EXEC" ? this.transaction?.commands : undefined;
-      next.arrival ??= {
-        atMs: this.process.sendMs,
-        commands: (queued ?? [next]).map(({ argv }) => argv),
-      };
       if (!server.execute(this, next.argv as Bytes[])) return;
-      next.isTaken = true;
       this.#pendingOperations.shift();
     }
   }

@@ -52,10 +52,6 @@ export interface Operation {
   floor: Position;
   /** The index that its node had applied when it took the request. */
   takenAt: number;
-  /** When its node first saw the request, and the commands that it runs: several for an EXEC. */
-  arrival?: { readonly atMs: number; readonly commands: readonly (readonly Bytes[])[] };
-  /** Whether its node has taken the request. Until then it waits for admission. */
-  isTaken?: boolean;
   /** The index that the data must have at least, by the consistency level of the read. */
   indexMin?: number;
   /** What was known when it was sent or, for bounded staleness, at the allowed age before that. */

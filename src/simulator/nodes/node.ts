@@ -173,6 +173,7 @@ export class SimNode {
       random: () => this.#random.next(),
       onEnter: () => world.touch(this),
       onError: (from, error) => this.#onError(from, error),
+      voidRun: (premise, detail) => world.oracle.voidRun(premise, detail),
       mix: (value) => world.trace.mix(value),
     });
     this.process = process;
@@ -200,6 +201,7 @@ export class SimNode {
       world.oracle.violateAfterLoss("a clean stop loses nothing", this.name);
     }
     process.die(/* isSilent */ isPowerLost && this.#random.next() < 0.5);
+    world.dropSessionsOf(process);
     this.machine.onCrash(isPowerLost);
     if (isPowerLost) {
       this.#boots++;

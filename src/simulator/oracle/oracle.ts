@@ -17,7 +17,7 @@ import { decodeConfigurationText, entryChecksum, ShadowLog } from "../invariants
 import { electionProblem, hardStateProblem } from "../invariants/votes.ts";
 import { type Timeline, Timelines } from "./timelines.ts";
 import { MemoryOracle } from "./memory.ts";
-import type { Violation } from "../violation.ts";
+import { brokenPremise, type Violation } from "../violation.ts";
 import { getOrCreate } from "./maps.ts";
 
 interface CommittedEntry {
@@ -100,6 +100,11 @@ export class Oracle {
     if (!this.hasLost || this.#checkedTimeline !== undefined) {
       this.violateAfterLoss(invariant, detail);
     }
+  }
+
+  /** Ends the run as void, unless it has a violation already. */
+  voidRun(premise: string, detail: string): void {
+    this.violation ??= brokenPremise(premise, detail);
   }
 
   /** Runs checks against one timeline. Their violations count after a loss, too. */

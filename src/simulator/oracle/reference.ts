@@ -96,8 +96,6 @@ export class Reference {
   readonly #watchCalls = new Map<number, Parameters<Reference["recordWatch"]>[]>();
   /** Idempotency key -> the reply, and until when it is remembered. */
   readonly #idempotentReplies = new Map<Bytes, IdempotentReply>();
-  /** By node: the indexes of the entries with a chunk of one of its large commands, in order. */
-  readonly chunkIndexes: Map<number, number[]> = new Map();
   /** The elements that blocking commands have popped. */
   readonly #blockedPops = new Set<Bytes>();
   /** Tokens of commands that were answered as not done. */
@@ -175,9 +173,7 @@ export class Reference {
       if (sequence <= sender.sequence) continue;
       sender.sequence = sequence;
       this.#position += 1 / COMMANDS_MAX;
-      const isChunk = argv[0] === PIECE_NAME;
-      if (isChunk) getOrCreate(this.chunkIndexes, node, () => []).push(index);
-      const whole = isChunk ? this.#addChunk(sender, argv) : argv;
+      const whole = argv[0] === PIECE_NAME ? this.#addChunk(sender, argv) : argv;
       if (whole.length > 0) this.#run({ node, incarnation, sequence }, db, whole);
     }
     this.#senderByNode.set(node, sender);

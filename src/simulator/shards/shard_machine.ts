@@ -80,6 +80,7 @@ export class ShardMachine {
       clockRules: { rate: 1, wallOffsetMs: this.#options.wallOffsetMs },
       random: () => world.random.next(),
       onEnter: () => world.touched.add(this),
+      voidRun: (premise, detail) => this.#world.voidRun(premise, detail),
       onError: (from, error) => this.#onError(from, error),
       mix: (value) => world.trace.mix(value),
     });

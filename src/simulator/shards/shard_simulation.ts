@@ -110,6 +110,9 @@ class ShardSimulation {
     for (const machine of world.groups.flat()) machine.start();
     this.#joinedGroups.push(world.groups[0]);
     await this.#inTime("shards are added", () => this.#grow());
+    if (world.isHealed) {
+      world.voidRun("the shards are set up before the faults end", "they are not");
+    }
     // The mean time between random faults. The shorter it is, the more steps of moves meet one too.
     const faultMs = world.random.pick([400, 1500, 6000]);
     world.onStep = (machine) => {
@@ -121,9 +124,7 @@ class ShardSimulation {
       this.#repeat(2 * faultMs, () => this.#injectFault(world.random.pick(world.groups.flat()))),
     ];
     await world.sleep(ticks);
-    world.isHealed = true;
-    world.network.heal();
-    Object.assign(world.network.rules, { spikeShare: 0, loseShare: 0, breakShare: 0 });
+    world.heal();
     await this.#inTime("every request is answered", () => Promise.all(loops));
     await this.#inTime("moves end, and all shards learn of it", () => this.#settle());
     await this.#inTime("a move succeeds without faults", () => this.#moveAll());
@@ -144,13 +145,18 @@ class ShardSimulation {
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
   }
 
-  /** Runs some work, and reports `invariant` as broken if that takes longer than SETTLE_MS. */
+  /**
+   * Runs some work, and reports `invariant` as broken if that takes longer than SETTLE_MS without
+   * faults. Work that is overdue during faults gets that time again after they are healed.
+   */
   async #inTime(invariant: string, work: () => Promise<unknown>): Promise<void> {
     const world = this.#world;
-    const timeout = world.scheduler.after(
-      SETTLE_MS,
-      () => world.violate(invariant, `${this.invariants.unfinishedWork}`),
-    );
+    const onOverdue = () => {
+      if (world.isHealed) return world.violate(invariant, `${this.invariants.unfinishedWork}`);
+      world.heal();
+      timeout = world.scheduler.after(SETTLE_MS, onOverdue);
+    };
+    let timeout = world.scheduler.after(SETTLE_MS, onOverdue);
     await work();
     timeout.run = undefined;
   }

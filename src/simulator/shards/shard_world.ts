@@ -3,7 +3,7 @@ import type { SqliteDriver } from "../../storage/sqlite/types.ts";
 import { type NodeRules, nodeRules } from "../invariants/node_rules.ts";
 import { drawNetRules, SimNetwork } from "../nodes/net.ts";
 import type { SimulationOptions } from "../options.ts";
-import type { Violation } from "../violation.ts";
+import { brokenPremise, type Violation } from "../violation.ts";
 import { Scheduler } from "../scheduler.ts";
 import { Trace } from "../trace.ts";
 import type { ShardMachine } from "./shard_machine.ts";
@@ -78,6 +78,18 @@ export class ShardWorld {
 
   violate(invariant: string, detail: string): void {
     this.violation ??= { invariant, detail: detail.slice(0, 2000) };
+  }
+
+  /** Ends the run as void, unless it has a violation already. */
+  voidRun(premise: string, detail: string): void {
+    this.violation ??= brokenPremise(premise, detail);
+  }
+
+  /** Ends the random faults. Stopped machines start again by themselves. */
+  heal(): void {
+    this.isHealed = true;
+    this.network.heal();
+    Object.assign(this.network.rules, { spikeShare: 0, loseShare: 0, breakShare: 0 });
   }
 
   sleep(ms: number): Promise<void> {

@@ -11,7 +11,8 @@ const [name, ...seeds] = process.argv.slice(2);
 const options = { ticks: TICKS, shards: shardsFor(name), real: await loadSqlite() };
 for (const seed of seeds.map(Number)) {
   const { violation } = await simulate({ ...options, seed });
-  if (violation === undefined) continue;
+  // A void run finds no bug.
+  if (violation === undefined || violation.isPremise) continue;
   console.log(`seed ${seed}: ${violation.invariant}\n  ${violation.detail}`);
   process.exit(1);
 }
