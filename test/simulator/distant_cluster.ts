@@ -53,6 +53,11 @@ export class DistantCluster {
     this.#world = new World(this.scheduler, network, new Oracle(), new Trace(false));
   }
 
+  /** Gives the nodes memory for only one large request at a time. Call it before `start`. */
+  limitMemory(): void {
+    this.#world.hasScarceMemory = true;
+  }
+
   /** `bufferBytes`: of the proxy. */
   async start(bufferBytes?: number, changes: Partial<NodeRules> = {}): Promise<void> {
     await loadCatalog(commands);

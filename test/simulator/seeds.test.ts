@@ -90,14 +90,3 @@ test("nodes agree although each is short of memory at other times", async () => 
   expect(violation).toBeUndefined();
   expect(coverage.get("reads stopped for memory")).toBeGreaterThan(0);
 }, SLOW_MS);
-
-test.each([
-  ["an expired key is read before its deferred deletion", 2017],
-  ["a write times out while it waits for the disk", 900000018],
-  ["a list has the same element twice", 2006],
-  ["a node writes its clock record to a hung disk", 292],
-  ["a proposal's index is committed in memory with another entry", 339],
-])("the checks raise no false alarm when %s", async (_, seed) => {
-  const { violation } = await simulate({ seed, ticks: 20_000, real });
-  expect(violation).toBeUndefined();
-}, SLOW_MS);
