@@ -1,10 +1,13 @@
 import { spawn } from "node:child_process";
 import process from "node:process";
 import { createInterface } from "node:readline";
+import { RUNTIME_NAME } from "../runtime/runtime.ts";
 import { selfCommand } from "../runtime/self_command.ts";
+import { withoutRefusedOptions } from "../runtime/start_settings.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
 import { addResult, addTotals, failureReport, noTotals, type Totals } from "./report.ts";
 import { simulate, type SimulationOptions, type SimulationResult } from "./simulation.ts";
+import { SIMULATOR_TUNING } from "./tuning.ts";
 
 export interface ManyOptions {
   readonly firstSeed: number;
@@ -34,7 +37,7 @@ export async function traceSeed(
   return await simulate({ ...options, real: await loadSqlite(), isTraced: true });
 }
 
-/** Runs seeds in this process, until one fails. */
+/** Runs seeds in this process, until one fails. Void runs are only counted. */
 export async function runSeeds(options: ManyOptions): Promise<ManyResult> {
   const { firstSeed, seeds, ticks, nodes, shards, progress } = options;
   const real = await loadSqlite();
@@ -44,7 +47,7 @@ export async function runSeeds(options: ManyOptions): Promise<ManyResult> {
       throw new Error(`Seed ${seed}: the simulator itself fails`, { cause: error });
     });
     addResult(totals, result);
-    if (result.violation !== undefined) {
+    if (result.violation !== undefined && !result.violation.isPremise) {
       // Runs the seed again, with each message in the trace.
       const tracedResult = await simulate({ seed, ticks, nodes, shards, real, isTraced: true });
       return { totals, failure: failureReport(tracedResult, options) };
@@ -111,7 +114,11 @@ function startChild(
   simArgs.push("--ticks", String(ticks));
   if (nodes !== undefined) simArgs.push("--nodes", String(nodes));
   if (shards !== undefined) simArgs.push("--shards", String(shards));
-  const child = spawn(program, [...args, ...simArgs], { stdio: ["pipe", "pipe", "inherit"] });
+  const tuning = RUNTIME_NAME === "bun" ? withoutRefusedOptions(SIMULATOR_TUNING) : {};
+  const child = spawn(program, [...args, ...simArgs], {
+    env: { ...tuning, ...process.env },
+    stdio: ["pipe", "pipe", "inherit"],
+  });
   let isDone = false;
   createInterface({ input: child.stdout }).on("line", (line) => {
     const parsed = JSON.parse(line) as Report;
