@@ -4,6 +4,8 @@ import { isTemporary, type Separation } from "../server/admission/separation.ts"
 import type { Loop } from "../server/loop.ts";
 import type { NodeCore } from "./core.ts";
 
+type SeparationParts = Pick<Loop, "group" | "server" | "connections" | "shards">;
+
 /**
  * Watches whether this node is separated from its cluster: it was removed, is part of a
  * second cluster, belongs to a removed shard, has a stalled disk, or hears from no leader. While
@@ -13,7 +15,7 @@ import type { NodeCore } from "./core.ts";
  */
 export function watchSeparation(
   { cluster, deadlines }: NodeCore,
-  { group, server, connections, shards: { table } }: Loop,
+  { group, server, connections, shards: { table } }: SeparationParts,
   logger: Logger,
   onChange: (separation: Separation | undefined) => void,
 ): void {
