@@ -165,8 +165,10 @@ test("a returning node learns the other nodes' subscriptions, and drops no messa
   const [first, second] = await trio.cluster.followers();
   const logged = first.output.length;
   await second.kill9();
-  // A restart closes the subscribers of a node that is still fetching the last messages (N4).
   await until(() => first.output.includes("disconnected", logged), "the end of the connection");
+  // A restart closes the subscribers of a node that is still fetching the last messages (N4). The
+  // third node answers that request before it confirms this read.
+  expect(await first.command("DBSIZE")).toBeNumber();
   const subscriber = await RespClient.open(first.port);
   await subscriber.command("SUBSCRIBE", "news");
   second.start();
@@ -177,6 +179,7 @@ test("a returning node learns the other nodes' subscriptions, and drops no messa
   }, "the node's listener");
   const answered: string[] = [];
   await until(async () => {
+    expect(subscriber.closed).toBe(false);
     const reply = await publisher!.command("PUBLISH", "news", `${answered.length}`);
     if (typeof reply === "number") answered.push(`${answered.length}`);
     return reply === 1;
