@@ -29,6 +29,19 @@ export function untilField(port: number, name: string, value: number): Promise<v
 /** Larger than the buffers of a connection: its reply stays unsent while the client reads nothing. */
 const LARGE_BYTES = 12 << 20;
 
+/** Makes the value for `largeReply`. The zeros before its last byte are neither logged nor stored. */
+export function makeLarge(slot = ""): string[] {
+  return ["SETRANGE", `${slot}large`, `${LARGE_BYTES - 1}`, "x"];
+}
+
+/**
+ * Commands whose replies fill the buffers of a connection. Later commands run only if they start
+ * before that. A node that has paused delays a connection's first pop (A4), so a pop comes first.
+ */
+export function largeReply(slot = ""): string[][] {
+  return [["LPOP", `${slot}missing`], ["GETDEL", `${slot}large`]];
+}
+
 /** Sends pops, and never reads. The result resets the connection. */
 export async function popUnread(port: number, ...pops: string[][]): Promise<() => void> {
   const socket = connect({ port, host: "127.0.0.1" }).on("error", () => {}).pause();
@@ -44,11 +57,10 @@ export async function popUnread(port: number, ...pops: string[][]): Promise<() =
  */
 export async function hold(port: number, ...pops: string[][]): Promise<() => void> {
   const slot = /\{.*\}/.exec(pops[0].join())?.[0] ?? "";
-  // The zeros before the last byte are neither in the log nor stored.
-  await ask(port, "SETRANGE", `${slot}large`, `${LARGE_BYTES - 1}`, "x");
+  await ask(port, ...makeLarge(slot));
   // The release of an earlier pop would hide these.
   await untilField(port, "held_elements", 0);
-  const reset = await popUnread(port, ["GETDEL", `${slot}large`], ...pops);
+  const reset = await popUnread(port, ...largeReply(slot), ...pops);
   await until(async () => await field(port, "held_elements") > 0, "held elements");
   return reset;
 }

@@ -2,7 +2,16 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { TURNS } from "../../machine.ts";
-import { ask, AT_MOST_ONCE, field, hold, popUnread, untilField } from "../cluster/pops.ts";
+import {
+  ask,
+  AT_MOST_ONCE,
+  field,
+  hold,
+  largeReply,
+  makeLarge,
+  popUnread,
+  untilField,
+} from "../cluster/pops.ts";
 import {
   balsaCommand,
   cleanupAll,
@@ -24,14 +33,27 @@ beforeAll(async () => {
 });
 afterAll(cleanupAll);
 
-/** Sends a request and closes the connection while the server is frozen: no reply can arrive. */
-async function sendAndLeave({ pid }: Server, port: number, request: string): Promise<void> {
+/** Grows with each pop whose elements a server has put back, or that it has refused to run. */
+async function undoneCount(port: number): Promise<number> {
+  const refused = /^errorstat_CLUSTERDOWN:count=(\d+)/m.exec(`${await ask(port, "INFO")}`);
+  return Number(refused?.[1] ?? 0) + await field(port, "put_back_elements");
+}
+
+/**
+ * Sends a pop and closes the connection while the server is frozen, so that no reply can arrive.
+ * Resolves when the server has put the elements back. If the freeze has lasted a second, the server
+ * refuses the pop instead (protocol.md, A4).
+ */
+async function popAndLeave(server: Server, port: number, request: string): Promise<void> {
+  const { pid } = server;
+  const undone = await undoneCount(server.port);
   const socket = connect({ port, host: "127.0.0.1" }).on("error", () => {});
   await new Promise((resolve) => socket.once("connect", resolve));
   process.kill(pid, "SIGSTOP");
   await new Promise((resolve) => socket.write(request, resolve));
   await new Promise((resolve) => socket.once("close", resolve).destroy());
   process.kill(pid, "SIGCONT");
+  await until(async () => await undoneCount(server.port) > undone, `the end of ${request}`);
 }
 
 const POPS = [
@@ -59,9 +81,7 @@ test("each pop is undone if its client has left before the reply", async () => {
     async () => [await run("LRANGE list 0 -1"), await run("ZRANGE zset 0 -1 WITHSCORES")];
   const before = await data();
   for (const pop of POPS) {
-    const putBack = await field(server.port, "put_back_elements");
-    await sendAndLeave(server, server.port, encodeCommand(pop.split(" ")));
-    await until(async () => await field(server.port, "put_back_elements") > putBack, pop);
+    await popAndLeave(server, server.port, encodeCommand(pop.split(" ")));
     expect([pop, await data()]).toEqual([pop, before]);
   }
   expect(await field(server.port, "held_elements")).toBe(0);
@@ -74,14 +94,14 @@ for (const { runtime, title, isMissing } of TURNS) {
       const own = await startBalsa({ runtime });
       const { port, httpPort } = own;
       await ask(port, "RPUSH", "q", ..."abcdefg");
-      await sendAndLeave(own, port, "LPOP q\r\n");
-      await untilField(port, "put_back_elements", 1);
-      await sendAndLeave(own, httpPort, "GET /lpop/q HTTP/1.1\r\nHost: localhost\r\n\r\n");
-      await untilField(port, "put_back_elements", 2);
+      await popAndLeave(own, port, "LPOP q\r\n");
+      await popAndLeave(own, httpPort, "GET /lpop/q HTTP/1.1\r\nHost: localhost\r\n\r\n");
+      expect(await undoneCount(port)).toBe(2);
+      const putBack = await field(port, "put_back_elements") + 4;
       const reset = await hold(port, ["LPOP", "q"], ["LPOP", "q", "2"], ["RPOP", "q"]);
       await untilField(port, "held_elements", 4);
       reset();
-      await untilField(port, "put_back_elements", 6);
+      await untilField(port, "put_back_elements", putBack);
 
       // A client that stays, one that closes, QUIT, and HTTP with and without keep-alive.
       const client = await RespClient.open(port);
@@ -97,7 +117,7 @@ for (const { runtime, title, isMissing } of TURNS) {
       await settled(port);
       expect(await ask(port, "LRANGE", "q", "0", "-1")).toEqual(["f", "g"]);
       const metrics = await (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
-      expect(metrics).toMatch(/^balsa_put_back_elements_total 6$/m);
+      expect(metrics).toContain(`\nbalsa_put_back_elements_total ${putBack}\n`);
       expect(metrics).toMatch(/^balsa_held_elements 0$/m);
       await own.kill9();
     },
@@ -156,13 +176,17 @@ test("held elements follow their key's database, expiry and type", async () => {
 });
 
 test("pops in transactions and scripts are not held", async () => {
-  await run("RPUSH final a b");
-  const putBack = await field(server.port, "put_back_elements");
-  const script = encodeCommand(["EVAL", "return redis.call('lpop', 'final')", "0"]);
-  await sendAndLeave(server, server.port, `${script}MULTI\r\nLPOP final\r\nEXEC\r\n`);
-  await until(async () => await run("LLEN final") as number < 2, "the script's pop");
-  expect(await field(server.port, "held_elements")).toBe(0);
-  expect(await field(server.port, "put_back_elements")).toBe(putBack);
+  const { port } = server;
+  const script = [...largeReply(), ["EVAL", "return redis.call('lpop', 'final')", "0"]];
+  const transaction = [["MULTI"], ...largeReply(), ["LPOP", "final"], ["EXEC"]];
+  for (const commands of [script, transaction]) {
+    await run("RPUSH final a");
+    await ask(port, ...makeLarge());
+    const reset = await popUnread(port, ...commands);
+    await until(async () => await run("LLEN final") === 0, "the pop");
+    expect(await field(port, "held_elements")).toBe(0);
+    reset();
+  }
 });
 
 test("held elements are bounded, and count as data", async () => {
@@ -181,18 +205,23 @@ test("held elements are bounded, and count as data", async () => {
 });
 
 test("CONFIG SET and a tenant's setting choose the mode, also for blocked clients", async () => {
-  const own = await startBalsa({ args: AT_MOST_ONCE });
-  const { port } = own;
+  const { port } = await startBalsa({ args: AT_MOST_ONCE });
   expect(await ask(port, "INFO", "clients")).toContain("pop_delivery:at-most-once");
   const added = await ask(port, "TENANT", "ADD", "jobs", "pop-delivery", "at-least-once");
   const tenant = await RespClient.open(port);
   const auth = ["AUTH", String([added].flat().at(-1))];
   expect(await tenant.pipeline([auth, ["RPUSH", "q", "a"]])).toEqual(["OK", 1]);
+  await tenant.command(...makeLarge());
   await ask(port, "RPUSH", "q", "a");
-  await sendAndLeave(own, port, "LPOP q\r\n");
-  await sendAndLeave(own, port, `${encodeCommand(auth)}LPOP q\r\n`);
+  await ask(port, ...makeLarge());
+  const lengths = async () => [await ask(port, "LLEN", "q"), await tenant.command("LLEN", "q")];
+  const pop = [...largeReply(), ["LPOP", "q"]];
+  const resets = [await popUnread(port, ...pop), await popUnread(port, auth, ...pop)];
+  await until(async () => (await lengths()).every((length) => length === 0), "both pops");
+  expect(await field(port, "held_elements")).toBe(1);
+  for (const reset of resets) reset();
   await untilField(port, "put_back_elements", 1);
-  expect([await ask(port, "LLEN", "q"), await tenant.command("LLEN", "q")]).toEqual([0, 1]);
+  expect(await lengths()).toEqual([0, 1]);
 
   const reset = await popUnread(port, ["BLPOP", "q", "0"]);
   await untilField(port, "blocked_clients", 1);
