@@ -12,6 +12,7 @@ import {
 import { rangesOfRuns } from "./claim_steps.ts";
 import type { ReportExchange } from "./exchange.ts";
 import { highestClaims, laterClaims } from "./holdings.ts";
+import { ANSWERING_MS_MAX } from "./lost_shard.ts";
 import { DETACHED, REMOVED } from "./membership.ts";
 import type { ShardOptions } from "./options.ts";
 import { unownedSlots } from "./problems.ts";
@@ -124,7 +125,8 @@ export class ShardRepairs {
   }
 
   async #stateOf(id: ShardId, lost: readonly ShardId[] = []): Promise<ShardState> {
-    const { calls, requestTimeoutMs: timeoutMs } = this.#options;
+    const { calls, requestTimeoutMs } = this.#options;
+    const timeoutMs = requestTimeoutMs + (lost.length > 0 ? ANSWERING_MS_MAX : 0);
     const reply = await calls.call(id, ["survey", ...lost], { timeoutMs });
     if (reply instanceof ErrorReply && !reply.text.startsWith("ERR ")) {
       throw new Refused(noAnswer(id));

@@ -16,6 +16,7 @@ import { foreignKeys, type Place } from "./copy_steps.ts";
 import { sharedDefinitions } from "./definitions.ts";
 import type { ReportExchange } from "./exchange.ts";
 import { highestClaims, reassign, type Successor } from "./holdings.ts";
+import { ANSWERING_MS_MAX, isAnswering } from "./lost_shard.ts";
 import { DETACHED, memberOf, REMOVED, type ShardMembership } from "./membership.ts";
 import { MOVE_RETRY_MS } from "./move_attempt.ts";
 import type { ShardOptions } from "./options.ts";
@@ -25,7 +26,6 @@ import { fromJson, step, toJson } from "./shard_command.ts";
 
 /** Added to the roster version, to exceed all versions that a lost first shard may have made. */
 export const VERSION_GAP: number = 2 ** 20;
-const PROBE_MS = 1000;
 /** The timeout of `attach`. It is long, because a copy first scans all its keys. */
 const ATTACH_MS = 600_000;
 
@@ -171,9 +171,9 @@ export class ShardReplacement {
   }
 
   async #stateOf(id: ShardId, candidates: readonly Candidate[]): Promise<ShardState> {
-    const { calls, requestTimeoutMs: timeoutMs } = this.#options;
+    const { calls, requestTimeoutMs } = this.#options;
     const reply = await calls.call(id, ["survey", ...candidates.map(({ lost }) => lost)], {
-      timeoutMs,
+      timeoutMs: requestTimeoutMs + ANSWERING_MS_MAX,
     });
     const shard = shortShardId(id);
     if (reply instanceof ErrorReply && !reply.text.startsWith("ERR ")) {
@@ -198,16 +198,10 @@ export class ShardReplacement {
 
   /** Returns this shard's state, once no more slots can pass between it and the lost shards. */
   async #survey(lost: readonly ShardId[]): Promise<Reply> {
-    const { calls, run } = this.#options;
-    await Promise.all(lost.flatMap((id) =>
-      calls.addressesOf(id).map(async (address) => {
-        const reply = await calls.call(id, ["report"], {
-          addresses: [address],
-          timeoutMs: PROBE_MS,
-        });
-        if (!(reply instanceof ErrorReply)) throw new Refused(stillAnswers(id));
-      })
-    ));
+    const { calls, clock, run } = this.#options;
+    await Promise.all(lost.map(async (id) => {
+      if (await isAnswering(calls, clock, id)) throw new Refused(stillAnswers(id));
+    }));
     throwIfError(await run(step("withhold", lost)));
     return toJson(this.#state);
   }
