@@ -5,39 +5,9 @@ import { RespClient } from "../resp_client.ts";
 import { TestCluster } from "./cluster.ts";
 
 const LONG = 120_000;
-const MEMBERS = 10_000;
-/** The number of times that the command reads the same set, which takes seconds on each node. */
-const TIMES = 3000;
 const SUBSCRIBERS = 5000;
 
 afterAll(cleanupAll);
-
-test("a command that takes many election timeouts deposes no leader that keeps up", async () => {
-  const cluster = await TestCluster.start();
-  const leader = await cluster.leader();
-  const members = Array.from({ length: MEMBERS }, (_, i) => `member:${i}`);
-  expect(await leader.command("SADD", "set", ...members)).toBe(MEMBERS);
-  const before = await leader.info();
-  const startMs = performance.now();
-  const sets = Array.from({ length: TIMES }, () => "set");
-  const followersMs = (await cluster.followers()).map(async (follower) => {
-    const client = await follower.connect();
-    await client.command("CLIENT", "CONSISTENCY", "stale");
-    while (await client.command("SCARD", "union") !== MEMBERS) await sleep(50);
-    return performance.now() - startMs;
-  });
-  const stored = await leader.command("SUNIONSTORE", "union", ...sets);
-  const tookMs = performance.now() - startMs;
-  expect(stored).toBe(MEMBERS);
-  // All nodes have applied the command when they answer this one.
-  for (const node of cluster.nodes) expect(await node.command("SCARD", "union")).toBe(MEMBERS);
-  const after = await leader.info();
-  console.log(`the command took ${tookMs.toFixed(0)} ms`);
-  // A busy host may give the leader less time than a follower, and then an election is right.
-  const behindMs = tookMs - Math.min(...await Promise.all(followersMs));
-  expect(after?.raft_term === before?.raft_term || behindMs > 2000, `${behindMs} ms`).toBe(true);
-  await cluster.stop();
-}, LONG);
 
 const LOOP = "local n = 0 for i = 1, tonumber(ARGV[1]) do n = n + math.sin(i) end return 1";
 

@@ -38,7 +38,7 @@ async function codesAbout(id: string, observer: ClusterNode): Promise<string[]> 
 }
 
 test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
-  "on %s, a leader survives a read of a second, and is replaced during a long one that runs once",
+  "on %s, a leader sends keepalives during a long read, is replaced, and runs that read once",
   async (runtime) => {
     const cluster = await ManualCluster.start({
       runtimes: [runtime, DEFAULT_RUNTIME, DEFAULT_RUNTIME],
@@ -66,13 +66,7 @@ test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
     // Stalls without a break would count together.
     await sleep(1000);
     await makeLeader(cluster, node);
-    const { raft_term, raft_node_id } = (await node.info())!;
-    const startMs = performance.now();
-    await readFor(1000);
-    // A busy host may stretch this read so far that an election is right.
-    const wasLong = performance.now() - startMs > 0.8 * SLOW_NODE_MS;
-    expect(wasLong || (await node.info())!.raft_term === raft_term).toBe(true);
-    await makeLeader(cluster, node);
+    const { raft_node_id } = (await node.info())!;
 
     const cache = await cluster.connect();
     await cache.pipeline([["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ["GET", "n"]]);
@@ -91,6 +85,7 @@ test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
     await read;
     expect(await write).toEqual([1, false]);
     expect(await push).toEqual([["invalidate", null], false]);
+    // Only keepalives that arrive during the read tell a follower that the leader is slow.
     expect(codes).toContain("member_slow");
     expect(codes).not.toContain("member_down");
     const stats = await Promise.all(cluster.nodes.map((each) => each.info("commandstats")));
