@@ -10,7 +10,7 @@ export const NEW_SEEDS = "test/simulator/new seeds";
 /** Stands for `npm run release-check`. */
 export const RELEASE_CHECK = "test/system/deploy/release check";
 
-const SIMULATOR = "test/simulator/**";
+export const SIMULATOR = "test/simulator/**";
 const CONSENSUS = [SIMULATOR, "test/{chaos,model,soak}/**", "test/system/{cluster,damage}/**"];
 const BROWSER = ["test/console/**", "test/system/shards/console.test.ts"];
 

@@ -1,8 +1,9 @@
 // Turns test files into jobs: decides their builds, runtimes, directories and priorities.
 import { spawnSync } from "node:child_process";
 import process from "node:process";
+import { SIMULATOR_TUNING } from "../../src/simulator/tuning.ts";
 import { LATE_OPTIMIZATION } from "../system/tuning.ts";
-import { NEW_SEEDS, RELEASE_CHECK } from "./areas.ts";
+import { NEW_SEEDS, RELEASE_CHECK, SIMULATOR } from "./areas.ts";
 import { build } from "./builds.ts";
 import type { Environment, Job } from "./job.ts";
 import { memoryDirectory } from "./memory_directory.ts";
@@ -17,7 +18,7 @@ const QUICK_FOLDERS = ["commands", "node", "resp", "server", "simulator", "stora
  * a low priority, so they use the processors while those wait, and hardly delay their servers.
  */
 const COMPUTING = [
-  "test/simulator/**",
+  SIMULATOR,
   "test/model/**",
   "test/checker/check.test.ts",
   "test/server/state_machine/{memory,work}_limit.test.ts",
@@ -185,7 +186,8 @@ function withLoad(job: Job): Job {
 }
 
 function computing(job: Job): Job {
-  return { ...job, load: "computes", command: [...LOW_PRIORITY, ...job.command] };
+  const env = { ...job.env, ...isIn([SIMULATOR], job.name) ? SIMULATOR_TUNING : {} };
+  return { ...job, load: "computes", command: [...LOW_PRIORITY, ...job.command], env };
 }
 
 /** A failure prints the command that repeats its seed. */

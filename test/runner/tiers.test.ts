@@ -37,8 +37,7 @@ test("the quick tests need only npm install, and one runtime", () => {
 test("the gate needs nothing that only .ci/long installs", () => {
   const servers = "VALKEY|WEED|HELM|KUBE\\w+|ETCD|PROMTOOL|ACTIONLINT";
   const programs = "buildah|caddy|chromium|ip|java|php|python3|redis-server|ruby|sidekiq|spin";
-  const uses =
-    `(With|WithServer|hasProgram|spawn|spawnSync|serverPath)\\("(${servers}|${programs})"`;
+  const uses = `"(${servers})"|(With|hasProgram|spawn|spawnSync)\\("(${programs})"`;
   expect(naming(filesOf("gate"), new RegExp(uses))).toEqual([]);
 });
 

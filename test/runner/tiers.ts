@@ -16,7 +16,7 @@ export const GATE = [
   "test/cli/{backups,certs,init}/**",
   "test/cli/admin/{admin,cluster,join}.test.ts",
   "test/cli/client/{cli,prompt}.test.ts",
-  "test/cli/data/{bad_moments,export_servers,import,new_data,redis_*}.test.ts",
+  "test/cli/data/{bad_moments,import,new_data,redis_files}.test.ts",
   "test/cli/serve/{redis_conf,restrictions,without_effect}.test.ts",
   "test/cli/{command_line,env_files,keep_owner,readme_examples,recover,remedies}.test.ts",
   "test/cli/unix_socket.test.ts",
@@ -65,6 +65,7 @@ export const LONG = [
   "test/{chaos,model,released,soak,system}/**",
   "test/cli/{dev,library}/**",
   "test/cli/compile.test.ts",
+  "test/cli/data/{export_servers,redis_directories}.test.ts",
   "test/cli/serve/other_runtime.test.ts",
   "test/console/{collections,conflicts,edits,https,outcomes,pages,proxy,search}.test.ts",
   "test/console/{series,tasks,tenants}.test.ts",
@@ -72,6 +73,7 @@ export const LONG = [
   "test/runtime/contract/**",
   "test/runtime/memory.test.ts",
   "test/server/state_machine/{memory,work}_limit.test.ts",
+  "test/simulator/false_alarms.test.ts",
 ];
 
 /** Whether a path matches one of the glob patterns. */
