@@ -2,11 +2,10 @@ import { expect, test } from "bun:test";
 import * as fc from "fast-check";
 import { lowerAscii, withoutEscapes, withoutLineBreaks } from "../../src/base/byte_text.ts";
 import { isUtf8, utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
+import { seeded } from "../fuzz/fuzz.ts";
 
 function check(units: readonly string[], run: (text: string) => void): Promise<void> {
-  return fc.assert(fc.property(fc.string({ unit: fc.constantFrom(...units) }), run), {
-    numRuns: 3000,
-  });
+  return fc.assert(fc.property(fc.string({ unit: fc.constantFrom(...units) }), run), seeded(3000));
 }
 
 test("byte strings change as with regular expressions", async () => {

@@ -13,6 +13,7 @@ import { afterAddition, afterRemoval } from "../../console/majority.ts";
 import { keyRules, patternProblem } from "../../console/key_patterns.ts";
 import { hasSecret, riskOf } from "../../console/risks.ts";
 import { partsOf, Usage } from "../../console/storage/usage.ts";
+import { seeded } from "../fuzz/fuzz.ts";
 import { parseReplies, ReplyError, Status } from "../../console/reply.ts";
 import { patternOf, restoreCommand } from "../../console/restore_command.ts";
 import { splitLine } from "../../console/split_line.ts";
@@ -154,7 +155,7 @@ test("any bytes survive a round trip through a field", async () => {
       const plain = plainText(bytes, isMultiline);
       if (plain !== undefined) expect(encode(inField(plain))).toBe(bytes);
     }),
-    { numRuns: 1000 },
+    seeded(1000),
   );
   expect(["\\", "\\q", "\\x4"].map(unescaped)).toEqual([undefined, undefined, undefined]);
 });
@@ -162,9 +163,12 @@ test("any bytes survive a round trip through a field", async () => {
 test("JSON is formatted without a change of its tokens", async () => {
   const json = '{"2":1234567890123456789,"1":[1.0,1E400,{},[]],"1":"\\u00e9 ,\\"\\\\"}';
   expect(compact(indented(json))).toBe(json);
-  await fc.assert(fc.property(fc.jsonValue(), (value) => {
-    expect(indented(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
-  }));
+  await fc.assert(
+    fc.property(fc.jsonValue(), (value) => {
+      expect(indented(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
+    }),
+    seeded(100),
+  );
 });
 
 test("the prompt judges a line by its arguments", () => {
