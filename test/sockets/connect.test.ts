@@ -7,6 +7,7 @@ import { connectWithBun } from "../../src/sockets/bun.ts";
 import { connectWithNode } from "../../src/sockets/node.ts";
 import type { StreamSocket } from "../../src/sockets/types.ts";
 import { testWhere } from "../machine.ts";
+import { until } from "../system/harness.ts";
 
 // The same must hold for Bun's sockets and for those of node:net.
 
@@ -95,11 +96,10 @@ for (const [name, dial] of KINDS) {
         try {
           const before = descriptors();
           const sockets = Array.from({ length: 20 }, () => dial("127.0.0.1", port, KEEP_ALIVE_MS));
-          await sleep(100);
-          expect(descriptors()).toBeGreaterThan(before + 15);
+          await until(() => descriptors() > before + 15, "the attempts to begin");
           for (const socket of sockets) socket.destroy();
-          await sleep(100);
-          expect(descriptors()).toBeLessThan(before + 5);
+          // Much sooner than the system gives up an attempt, which takes two minutes.
+          await until(() => descriptors() < before + 5, "the descriptors to be closed", 30_000);
         } finally {
           close();
         }

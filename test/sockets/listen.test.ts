@@ -3,6 +3,7 @@ import { connect, type Socket } from "node:net";
 import { listenWithBun } from "../../src/sockets/bun.ts";
 import { listenWithNode } from "../../src/sockets/node.ts";
 import type { StreamSocket } from "../../src/sockets/types.ts";
+import { until } from "../system/harness.ts";
 
 // The same must hold for Bun's sockets and for those of node:net.
 
@@ -100,8 +101,7 @@ for (const [name, make] of KINDS) {
       socket.destroy();
       await Promise.all(closed);
       socket.write("nobody hears this");
-      await new Promise((resolve) => setTimeout(resolve, 20));
-      expect(isOver).toBe(true);
+      await until(() => isOver, "the server to close");
     });
 
     test("unless it may be half open, a connection closes when the other side ends", async () => {

@@ -6,8 +6,8 @@ import {
   type Server as NetServer,
   type Socket,
 } from "node:net";
+import { sleep as sleepOn } from "../../src/base/clock.ts";
 import { randomHex, SYSTEM_ENTROPY } from "../../src/base/entropy.ts";
-import { SYSTEM } from "../../src/node/outside.ts";
 import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { encodeFrame, FRAME, type Frame, FrameReader } from "../../src/transport/frame.ts";
 import {
@@ -20,6 +20,7 @@ import {
   PEER_PROTOCOL,
 } from "../../src/transport/handshake.ts";
 import { encodeJson } from "../../src/transport/json.ts";
+import { runningClock } from "../running_clock.ts";
 import { sleep, until } from "../system/harness.ts";
 import { areConnected, CLUSTER, start, stopNodes, TestNode } from "./test_node.ts";
 
@@ -59,13 +60,6 @@ test("a peer that comes back at its port is connected to again", async () => {
   await until(() => areConnected(one, again), "the next connection");
 });
 
-/** Time passes ten times as fast. */
-const FAST: typeof SYSTEM.clock = {
-  ...SYSTEM.clock,
-  monotonicMs: () => 10 * SYSTEM.clock.monotonicMs(),
-  after: (ms, run) => SYSTEM.clock.after(ms / 10, run),
-};
-
 /** Relays to a port. The far end can vanish while the near end notices nothing. */
 async function relayTo(port: number): Promise<{ address: string; vanish: () => void }> {
   const far: Socket[] = [];
@@ -86,9 +80,10 @@ async function relayTo(port: number): Promise<{ address: string; vanish: () => v
 }
 
 test("a connection that only one side has still is replaced by the next one, which stays", async () => {
+  using clock = runningClock(10);
   const [one, two] = [
-    new TestNode(1, "secret", 0, { clock: FAST }),
-    new TestNode(2, "secret", 0, { clock: FAST }),
+    new TestNode(1, "secret", 0, { clock }),
+    new TestNode(2, "secret", 0, { clock }),
   ];
   await one.peers.listen();
   await two.peers.listen();
@@ -97,7 +92,7 @@ test("a connection that only one side has still is replaced by the next one, whi
   one.meet(two);
   await until(() => areConnected(one, two), "a connection");
   // After this time, no dial from before the connection can be in progress.
-  await sleep(600);
+  await sleepOn(clock, 6000);
   // On a slow machine both have dialed, and one of the two connections was closed.
   one.logged.length = 0;
   relay.vanish();
@@ -109,9 +104,10 @@ test("a connection that only one side has still is replaced by the next one, whi
 });
 
 test("a restarted peer's connection stays where the other side still has the former one", async () => {
+  using clock = runningClock(10);
   const [one, two] = [
-    new TestNode(1, "secret", 0, { clock: FAST }),
-    new TestNode(2, "secret", 0, { clock: FAST }),
+    new TestNode(1, "secret", 0, { clock }),
+    new TestNode(2, "secret", 0, { clock }),
   ];
   await one.peers.listen();
   await two.peers.listen();
@@ -121,7 +117,7 @@ test("a restarted peer's connection stays where the other side still has the for
   await until(() => areConnected(one, two), "a connection");
   relay.vanish();
   one.peers.stop();
-  const again = new TestNode(1, "secret", one.peers.port, { clock: FAST });
+  const again = new TestNode(1, "secret", one.peers.port, { clock });
   again.incarnation = 2;
   await again.peers.listen();
   again.meet(two);
@@ -308,7 +304,6 @@ test(
     }, "the next process");
     expect(one.left).toEqual([2]);
   },
-  20_000,
 );
 
 test("a proof that was overheard proves nothing on another connection", async () => {

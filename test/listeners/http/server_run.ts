@@ -11,13 +11,16 @@ import { RUNTIME_NAME } from "../../../src/runtime/runtime.ts";
 const HOST = "127.0.0.1";
 
 async function main(): Promise<Record<string, unknown>> {
-  let release = () => {};
-  const held = new Promise<void>((resolve) => release = resolve);
+  const arrived = Promise.withResolvers<void>();
+  const released = Promise.withResolvers<void>();
   const server = await HttpServer.listen({
     host: HOST,
     port: 0,
     answer: async (request) => {
-      if (request.target === "/held") await held;
+      if (request.target === "/held") {
+        arrived.resolve();
+        await released.promise;
+      }
       if (request.target === "/stream") return new HttpResponse(200, {}, endless());
       const body = fromUint8Array(await bodyOf(request));
       return new HttpResponse(201, { "X-Method": request.method }, body);
@@ -41,10 +44,11 @@ async function main(): Promise<Record<string, unknown>> {
 
   // A pending request is answered during the stop. A stream is closed after the grace period.
   const status = fetch(`${base}/held`).then((response) => response.status);
-  await new Promise((resolve) => setTimeout(resolve, 100));
-  const stopped = server.stop(() => new Promise((resolve) => setTimeout(resolve, 600)));
+  await arrived.promise;
+  // The grace period lasts until the answer has arrived.
+  const stopped = server.stop(async () => void await status);
   await new Promise((resolve) => setTimeout(resolve, 50));
-  release();
+  released.resolve();
   checks.inFlight = await status;
   await stopped;
   checks.refusedAfterStop = await fetch(`${base}/echo`).then(() => false, () => true);

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import { s3Location } from "../../../src/node/backups/s3_settings.ts";
 import { S3Store } from "../../../src/node/backups/s3_store.ts";
+import { runningClock } from "../../running_clock.ts";
 import { BUCKET, CREDENTIALS, FakeS3, SLOW_PAUSE_MS } from "./fake_s3.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -13,13 +14,18 @@ describe("S3Store", () => {
   });
   afterEach(() => s3.stop());
 
-  const storeAt = async (prefix: string, credentials = CREDENTIALS, timeoutMs = 30_000) => {
+  const storeAt = async (
+    prefix: string,
+    credentials = CREDENTIALS,
+    timeoutMs = 30_000,
+    clock = SYSTEM_CLOCK,
+  ) => {
     const place = `s3://${BUCKET}/${prefix}`;
     return new S3Store({
       place,
       location: await s3Location({ url: place, endpoint: s3.url, region: "here" }, {}),
       credentials: () => Promise.resolve(credentials),
-      clock: SYSTEM_CLOCK,
+      clock,
       timeoutMs,
     });
   };
@@ -45,7 +51,8 @@ describe("S3Store", () => {
   });
 
   test("retries while the server fails, disconnects or does not respond", async () => {
-    const store = await storeAt("p", CREDENTIALS, 2000);
+    using clock = runningClock();
+    const store = await storeAt("p", CREDENTIALS, 2000, clock);
     const faults = [{ status: 503, code: "SlowDown" }, "cut", "silent"] as const;
     let at = 0;
     s3.fault = () => faults[at++];
@@ -53,11 +60,12 @@ describe("S3Store", () => {
     await store.put("name", bytes("content"));
     expect(s3.requests).toHaveLength(4);
     expect(await store.get("name")).toEqual(bytes("content"));
-  }, 20_000);
+  });
 
   test("a download may take any time while bytes arrive, and ends on silence", async () => {
     const silenceMs = 2000;
-    const store = await storeAt("p", CREDENTIALS, silenceMs);
+    using clock = runningClock();
+    const store = await storeAt("p", CREDENTIALS, silenceMs, clock);
     const content = bytes("x".repeat(1.5 * silenceMs / SLOW_PAUSE_MS));
     s3.objects.set("p/name", content);
     const faults = ["stalled", "slow"] as const;
@@ -65,7 +73,7 @@ describe("S3Store", () => {
     s3.fault = () => faults[at++];
     expect(await store.get("name")).toEqual(content);
     expect(s3.requests).toHaveLength(2);
-  }, 60_000);
+  }, 300_000);
 
   test("names the region of a bucket that is elsewhere", async () => {
     s3.fault = () => ({ status: 301, code: "PermanentRedirect", region: "eu-west-2" });

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { fromUint8Array } from "../../../../src/base/bytes.ts";
-import { SYSTEM_CLOCK } from "../../../../src/base/clock.ts";
+import { type Clock, SYSTEM_CLOCK } from "../../../../src/base/clock.ts";
 import type { ClusterView } from "../../../../src/commands/server/cluster_view.ts";
 import { encodeConfiguration } from "../../../../src/raft/membership.ts";
 import type { RaftStatus } from "../../../../src/raft/types.ts";
@@ -24,14 +24,19 @@ function groupOf(id: number, status: Partial<RaftStatus>): RaftGroup {
 
 test("WAIT times out even if the leader does not answer", async () => {
   const cluster: Partial<ClusterView> = { countHolders: () => new Promise(() => {}) };
-  const startMs = performance.now();
+  let nowMs = 0;
+  const clock: Clock = {
+    ...SYSTEM_CLOCK,
+    monotonicMs: () => nowMs,
+    after: (delayMs, run) => SYSTEM_CLOCK.after(0, () => (nowMs += delayMs, run())),
+  };
   const options = {
     group: groupOf(2, {}),
     cluster: cluster as ClusterView,
-    clock: SYSTEM_CLOCK,
+    clock,
   };
   expect(await waitForReplicas(options, new FakeSession(), 2, 120)).toBe(1);
-  expect(performance.now() - startMs).toBeLessThan(5000);
+  expect(nowMs).toBe(120);
 });
 
 test("a leader counts only the followers that have acknowledged the entry", () => {
