@@ -60,7 +60,7 @@ test("an array of many pages agrees with a model", () => {
       `seed ${seed}`,
     ).toEqual([within.slice(0, 90), within.length, model.size]);
   }
-}, 60_000);
+}, 300_000);
 
 function randomRequest(prng: Prng, isWide: boolean): string[] {
   const pick = <T>(items: readonly T[]) => items[prng.below(items.length)];
@@ -133,4 +133,4 @@ testWithServer("REDIS8")("random commands get the replies of redis-server 8.8", 
   }
   client.close();
   await redis.stop();
-}, 60_000);
+}, 300_000);

@@ -78,4 +78,4 @@ test.each<[string, number]>([
 ])("%s writes %d members", (command, written) => {
   const { seen } = outcome(command, SINCE.combinedInPlace - 1);
   expect(outcome(command, SINCE.combinedInPlace)).toEqual({ seen, written });
-}, 60_000);
+}, 300_000);

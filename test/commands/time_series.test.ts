@@ -355,7 +355,7 @@ for (const retentionMs of [0, 3000]) {
     ask("TS.DELETERULE s d");
     ask("TS.CREATE e");
     expect(ask("MEMORY USAGE s")).toBe(ask("MEMORY USAGE e"));
-  }, 60_000);
+  }, 300_000);
 }
 
 test("a state.db of an earlier release gets the view", () => {

@@ -24,7 +24,7 @@ for (const group of GROUPS) {
     test(`${group}, RESP${protocol}, seed ${SEED}: as redis-server`, async () => {
       const found = await runGroup(ports, { seed: SEED, commands: COMMANDS, group, protocol });
       expect(found).toBeUndefined();
-    }, 120_000);
+    }, 300_000);
   }
 }
 

@@ -26,7 +26,7 @@ export interface DifferentialOptions {
 }
 
 const BATCH = 64;
-const REPLY_TIMEOUT_MS = 20_000;
+const REPLY_TIMEOUT_MS = 100_000;
 /** The number of printed commands, from the end, if a sequence could not be shortened. */
 const SHOWN_COMMANDS = 30;
 

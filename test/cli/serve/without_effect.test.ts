@@ -70,11 +70,11 @@ for (const { runtime, isMissing, title } of TURNS) {
     const server = await startBalsa({ runtime, args: ["--tcp-keepalive", "5000"] });
     const first = await RespClient.open(server.port);
     expect(await first.command("CONFIG", "SET", "tcp-keepalive", "0")).toBe("OK");
-    await until(() => (keepAliveSeconds(server.port) ?? 0) > 4000, "a timer of 5000 s", 30_000);
+    await until(() => (keepAliveSeconds(server.port) ?? 0) > 4000, "a timer of 5000 s");
     first.close();
     const second = await RespClient.open(server.port);
     expect(await second.command("PING")).toBe("PONG");
-    await until(() => keepAliveSeconds(server.port) === 0, "no timer", 30_000);
+    await until(() => keepAliveSeconds(server.port) === 0, "no timer");
     second.close();
     await server.stop();
   });

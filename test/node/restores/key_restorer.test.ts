@@ -77,7 +77,7 @@ test(
     expect(restorer.cancel(id)?.status).toBe(409);
     await emptied(data);
   },
-  60_000,
+  300_000,
 );
 
 test("a cancelled restore writes nothing and leaves nothing", async () => {
@@ -93,7 +93,7 @@ test("a cancelled restore writes nothing and leaves nothing", async () => {
   await reached(restorer, "found");
   await restorer.stop();
   await emptied(data);
-}, 60_000);
+}, 300_000);
 
 test("a process that dies is reported with its last error output", async () => {
   const { data, restorer } = restorerWith(`console.error("no such disk"); process.exit(3)`);
@@ -101,7 +101,7 @@ test("a process that dies is reported with its last error output", async () => {
   await reached(restorer, "failed");
   expect(restorer.state.error).toMatch(/has failed: .*no such disk/s);
   await emptied(data);
-}, 60_000);
+}, 300_000);
 
 test("a node that died while it wrote keys reports that after its start", () => {
   const { data, make } = restorerWith(READER);

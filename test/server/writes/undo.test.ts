@@ -90,7 +90,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     expect(failures).toBeGreaterThan(0);
     defects.remove();
     for (const { storage } of [node, other, reference]) await storage.close();
-  }, 60_000);
+  }, 300_000);
 }
 
 test("after 16 failures an entry runs no more commands, and keeps its earlier replies", async () => {

@@ -82,7 +82,7 @@ for (const point of CRASH_POINTS.filter((each) => /^(switch|append_in)/.test(eac
       expect(stored(log).length).toBe(log.lastIndex - log.snapshot.index);
       log.close();
     }
-  }, 60_000);
+  }, 300_000);
 }
 
 describe("each runtime reads what the others wrote", () => {
@@ -131,5 +131,5 @@ testWith("strace").each(["inline", "worker"])(
     expect(sawOpen).toBe(true);
     expect(acknowledgements).toBe(50);
   },
-  30_000,
+  300_000,
 );

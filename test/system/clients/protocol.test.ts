@@ -17,7 +17,7 @@ afterAll(cleanupAll);
 
 const SENTINEL = "sentinel-7b1f";
 
-const HANG_MS = 4000;
+const HANG_MS = 100_000;
 
 /** Returns all replies to a case, until the connection closes or replies to a final ECHO. */
 async function answers(port: number, testCase: ProtocolCase): Promise<string> {

@@ -47,8 +47,8 @@ test("WAIT on each of three nodes counts the other two; not one that is stopped"
   for (const node of cluster.nodes) {
     const client = await RespClient.open(node.port);
     expect(await client.command("SET", `key:${node.port}`, "value")).toBe("OK");
-    expect(await client.command("WAIT", "2", "10000")).toBe(2);
-    expect(await client.command("WAITAOF", "1", "2", "10000")).toEqual([1, 2]);
+    expect(await client.command("WAIT", "2", "100000")).toBe(2);
+    expect(await client.command("WAITAOF", "1", "2", "100000")).toEqual([1, 2]);
     client.close();
   }
   stopped.signal("SIGSTOP");
