@@ -1,5 +1,5 @@
 import { afterAll, expect, test } from "bun:test";
-import { cleanupAll, sleep, startBalsa, startRedis } from "../harness.ts";
+import { cleanupAll, startBalsa, startRedis, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 
 afterAll(cleanupAll);
@@ -29,12 +29,17 @@ async function usesOf(port: number, noTouch: boolean): Promise<boolean[]> {
   const looker = await RespClient.open(port);
   if (noTouch) expect(await looker.command("CLIENT", "NO-TOUCH", "ON")).toBe("OK");
   const keyOf = (i: number) => `{${i}}k`;
-  for (const i of LOOKS.keys()) await client.command("SET", keyOf(i), "value");
-  await sleep(3100);
+  const idleOf = async (key: string) => Number(await client.command("OBJECT", "IDLETIME", key));
+  await client.command("SET", "aging", "value");
+  const dump = await client.command("DUMP", "aging") as string;
+  for (const i of LOOKS.keys()) {
+    expect(await client.command("RESTORE", keyOf(i), "0", dump, "IDLETIME", "100000")).toBe("OK");
+  }
+  await until(async () => await idleOf("aging") >= 2, "the idle time to grow");
   const uses: boolean[] = [];
   for (const [i, words] of LOOKS.entries()) {
     await looker.command(...words.map((word) => word === "k" ? keyOf(i) : word));
-    uses.push(Number(await client.command("OBJECT", "IDLETIME", keyOf(i))) < 2);
+    uses.push(await idleOf(keyOf(i)) < 50_000);
   }
   expect(await client.command("OBJECT", "IDLETIME", "absent")).toBeNull();
   client.close();

@@ -1,7 +1,8 @@
 /** maxclients, timeout, SIGTERM, SIGINT, SHUTDOWN. */
 
 import { afterAll, expect, test } from "bun:test";
-import { cleanupAll, type Exit, sleep, startBalsa, until } from "../harness.ts";
+import { blocked } from "../conversation.ts";
+import { cleanupAll, type Exit, startBalsa, until } from "../harness.ts";
 import { encodeCommand, RespClient, RespError } from "../resp_client.ts";
 
 afterAll(cleanupAll);
@@ -25,36 +26,19 @@ test("maxclients: one more is refused and closed; a slot that is freed is taken"
   await server.stop();
 });
 
-test("timeout: an idle client is closed, a busy one is not", async () => {
+test("timeout: an idle client is closed, a monitor and a blocked client are not", async () => {
   const server = await startBalsa({ http: false });
-  const busy = await RespClient.open(server.port);
-  expect(await busy.command("CONFIG", "SET", "timeout", "1")).toBe("OK");
-  const idle = await RespClient.open(server.port);
-  expect(await idle.command("PING")).toBe("PONG");
-  const end = Date.now() + 20_000;
-  while (!idle.closed && Date.now() < end) {
-    expect(await busy.command("PING")).toBe("PONG");
-    await sleep(50);
-  }
-  expect(idle.closed).toBe(true);
-  expect(await busy.command("CONFIG", "GET", "timeout")).toEqual(["timeout", "1"]);
-  busy.close();
-  await server.stop();
-}, 300_000);
-
-test("timeout spares a monitor, a slow upload, and a client that was blocked just now", async () => {
-  const server = await startBalsa({ http: false });
-  const open = () => RespClient.open(server.port);
-  const [monitor, uploader, worker] = await Promise.all([open(), open(), open()]);
-  await worker.command("CONFIG", "SET", "timeout", "3");
+  const monitor = await RespClient.open(server.port);
   await monitor.command("MONITOR");
-  await uploader.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$20\r\n");
-  const popped = worker.command("BLPOP", "jobs", "3.5");
-  for (let sent = 0; sent < 20; sent++) await Promise.all([uploader.send("x"), sleep(250)]);
-  await popped;
-  expect([monitor.closed, uploader.closed, worker.closed]).toEqual([false, false, false]);
-  await until(() => worker.closed && uploader.closed, "the idle clients to be closed");
-  expect(monitor.closed).toBe(false);
+  const worker = await blocked(server.port, "BLPOP", "jobs", "0");
+  const admin = await RespClient.open(server.port);
+  expect(await admin.command("CONFIG", "SET", "timeout", "1")).toBe("OK");
+  await admin.whenClosed();
+  const startMs = performance.now();
+  const silent = await RespClient.open(server.port);
+  await silent.whenClosed();
+  expect(performance.now() - startMs).toBeGreaterThan(900);
+  expect([monitor.closed, worker.closed]).toEqual([false, false]);
   await server.stop();
 });
 

@@ -1,11 +1,16 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { sleep, startBalsa } from "../harness.ts";
+import { startBalsa } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 
 const IDLE = "local idle = redis.call('OBJECT', 'IDLETIME', KEYS[1]) ";
 const cleanUp = (condition: string) =>
   `${IDLE} return ${condition} and redis.call('DEL', KEYS[1]) or 0`;
-const CONDITIONS = ["idle >= 1", "idle / 60 > 0.01", "(tonumber(idle) or 0) > 0", "idle ~= 0"];
+const CONDITIONS = [
+  "idle >= 1000",
+  "idle / 60 > 16.5",
+  "(tonumber(idle) or 0) > 1000",
+  "idle - idle % 1000 ~= 0",
+];
 
 let balsa: Awaited<ReturnType<typeof startBalsa>>;
 let client: RespClient;
@@ -13,8 +18,11 @@ let client: RespClient;
 beforeAll(async () => {
   balsa = await startBalsa({ http: false });
   client = await RespClient.open(balsa.port);
-  for (const key of [...CONDITIONS, "logged", "rewritten"]) await client.command("SET", key, "v");
-  await sleep(3200);
+  await client.command("SET", "model", "v");
+  const dump = await client.command("DUMP", "model") as string;
+  for (const key of [...CONDITIONS, "logged", "rewritten"]) {
+    await client.command("RESTORE", key, "0", dump, "IDLETIME", "100000");
+  }
 });
 
 afterAll(async () => {
@@ -29,7 +37,7 @@ test.each(CONDITIONS)("a script deletes a declared key only if it is idle: %s", 
 });
 
 test("a write that is still on its way to the log resets the idle time", async () => {
-  const sha = String(await client.command("SCRIPT", "LOAD", cleanUp("idle >= 1")));
+  const sha = String(await client.command("SCRIPT", "LOAD", cleanUp("idle >= 1000")));
   const requests = [["SET", "rewritten", "new"], ["EVALSHA", sha, "1", "rewritten"]];
   expect(await client.pipeline(requests)).toEqual(["OK", 0]);
 });
@@ -39,5 +47,5 @@ test("a function in a transaction can record the idle time of a declared key", a
   const library = `#!lua name=l\nredis.register_function('f', function(KEYS) ${body} end)`;
   await client.command("FUNCTION", "LOAD", library);
   const replies = await client.pipeline([["MULTI"], ["FCALL", "f", "1", "logged"], ["EXEC"]]);
-  expect(replies[2]).toEqual([expect.stringMatching(/^idle [1-9]/)]);
+  expect(replies[2]).toEqual([expect.stringMatching(/^idle 100\d{3}$/)]);
 });

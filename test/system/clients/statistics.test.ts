@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { serverPath, testWithServer } from "../../machine.ts";
+import { blocked } from "../conversation.ts";
 import { cleanupAll, type Server, startBalsa, startRedis } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 
@@ -18,19 +19,24 @@ const argvsOf = (lines: string) => lines.split(/\s*[;\n]\s*/).map((line) => line
 
 test("latencies leave out the time for which a client asks to wait", async () => {
   await client.pipeline(argvsOf("XGROUP CREATE s g 0 MKSTREAM; CONFIG RESETSTAT"));
-  const waits = argvsOf(`BRPOP never 1.5; BLPOP pushed 0; BZPOPMIN never 1.5; WAIT 5 1500
-    XREAD BLOCK 1500 STREAMS never $; XREADGROUP GROUP g c BLOCK 0 STREAMS s >; WAITAOF 0 5 1500`);
-  const replies = waits.map(async (argv) => {
+  const served = argvsOf("BLPOP pushed 0; XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
+  const timed = argvsOf(`BRPOP never 1.5; BZPOPMIN never 1.5; WAIT 5 1500
+    XREAD BLOCK 1500 STREAMS never $; WAITAOF 0 5 1500`);
+  const startMs = performance.now();
+  const workers = await Promise.all(served.map((argv) => blocked(balsa.port, ...argv)));
+  const replies = timed.map(async (argv) => {
     const worker = await RespClient.open(balsa.port);
     await worker.command(...argv).finally(() => worker.close());
   });
   await Bun.sleep(1500);
   await client.pipeline(argvsOf("RPUSH pushed a; XADD s * f v"));
-  await Promise.all(replies);
+  await Promise.all([...replies, ...workers.map((each) => each.read().then(() => each.close()))]);
+  // Each command has waited for 1500 ms of this time. The histogram may round a latency up.
+  const limitMs = Math.max(1000, 2 * (performance.now() - startMs - 1500));
   const info = String(await client.command("INFO", "latencystats"));
-  for (const [name] of waits) {
+  for (const [name] of [...served, ...timed]) {
     const [, usec] = new RegExp(`usec_${name}:.*p99=([\\d.]+)`, "i").exec(info)!;
-    expect([name, Number(usec) <= 1_000_000]).toEqual([name, true]);
+    expect(Number(usec) / 1000, name).toBeLessThanOrEqual(limitMs);
   }
 });
 

@@ -2,7 +2,6 @@
 
 import { describe, expect, test } from "bun:test";
 import { compareConversations, type Mask } from "../conversation.ts";
-import { until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { Trio } from "../cluster/trio.ts";
 
@@ -238,30 +237,37 @@ describe("as redis-server has it", () => {
   }
 });
 
+/**
+ * Returns a client that has read the key "short" after `prepare`. If the key has expired before the
+ * read, starts again with a new client, because the former client may still get a message.
+ */
+async function readerBeforeExpiry(prepare: (client: RespClient) => Promise<unknown>) {
+  for (;;) {
+    const client = await RespClient.open(trio.balsa.port);
+    await client.command("HELLO", "3");
+    await prepare(client);
+    if (await client.command("GET", "short") !== null) return client;
+    client.close();
+  }
+}
+
 test("a key that expires is reported", async () => {
-  const client = await RespClient.open(trio.balsa.port);
-  await client.command("HELLO", "3");
-  await client.command("CLIENT", "TRACKING", "ON", "NOLOOP");
-  await until(async () => {
-    await client.command("SET", "short", "x", "PX", "100");
-    return await client.command("GET", "short") === "x";
-  }, "a read before it expires");
+  const client = await readerBeforeExpiry(async (client) => {
+    await client.command("CLIENT", "TRACKING", "ON", "NOLOOP");
+    expect(await client.command("SET", "short", "x", "PX", "100")).toBe("OK");
+  });
   expect(await client.read()).toEqual(["invalidate", ["short"]]);
   client.close();
 });
 
 test("a key that expires after a BLPOP has timed out is invalidated", async () => {
-  const client = await RespClient.open(trio.balsa.port);
   const other = await RespClient.open(trio.balsa.port);
-  await client.command("HELLO", "3");
-  await until(async () => {
-    await client.command("CLIENT", "TRACKING", "OFF");
-    await other.command("SET", "short", "x", "PX", "300");
+  const client = await readerBeforeExpiry(async (client) => {
+    expect(await other.command("SET", "short", "x", "PX", "300")).toBe("OK");
     // This is the client's last command that is applied, so later changes do not trigger a message.
     await client.command("BLPOP", "nothing", "0.01");
     await client.command("CLIENT", "TRACKING", "ON", "NOLOOP");
-    return await client.command("GET", "short") === "x";
-  }, "a read before it expires");
+  });
   expect(await client.read()).toEqual(["invalidate", ["short"]]);
   for (const each of [client, other]) each.close();
 });
