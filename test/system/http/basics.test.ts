@@ -50,10 +50,11 @@ describeWith("curl")("HTTP with curl", () => {
   }
 
   test("a command as a path", async () => {
+    const startMs = performance.now();
     expect((await curl("/set/foo/bar?EX=100", ...BEARER)).json()).toEqual({ result: "OK" });
     expect((await curl("/get/foo", ...BEARER)).json()).toEqual({ result: "bar" });
     const { result: ttl } = (await curl("/ttl/foo", ...BEARER)).json() as { result: number };
-    expect(ttl).toBeGreaterThan(90);
+    expect(ttl).toBeWithin(99 - (performance.now() - startMs) / 1000, 101);
     expect((await curl("/get/missing", ...BEARER)).json()).toEqual({ result: null });
     expect((await curl("/mget/foo/missing", ...BEARER)).json()).toEqual({ result: ["bar", null] });
   });

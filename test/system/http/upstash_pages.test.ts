@@ -29,6 +29,8 @@ const ROW_RESULTS = [
   { result: 2 },
 ];
 const ANY_ERROR = { error: expect.any(String) };
+/** The rest of the 100 seconds that the previous example has set. */
+const TTL = { result: expect.any(Number) };
 const WRONGPASS = { error: "WRONGPASS invalid or missing auth token" };
 
 /**
@@ -42,7 +44,7 @@ const EXAMPLES: readonly [path: string, args: readonly string[], want: unknown, 
     ["/set/foo/bar", [], WRONGPASS, 401],
     ["/set/foo/bar", ["-H", "Authorization: Bearer other"], WRONGPASS, 401],
     ["/set/foo/bar/EX/100", AUTH, { result: "OK" }],
-    ["/ttl/foo", AUTH, { result: 100 }],
+    ["/ttl/foo", AUTH, TTL],
     ["/get/foo", AUTH, { result: "bar" }],
     ["/get/nothing", AUTH, { result: null }],
     ["/mset/foo1/value1/foo3/value2", AUTH, { result: "OK" }],
@@ -54,7 +56,7 @@ const EXAMPLES: readonly [path: string, args: readonly string[], want: unknown, 
     ["/set/foo", ["-X", "POST", "-d", '{"a":1}', ...AUTH], { result: "OK" }],
     ["/get/foo", AUTH, { result: '{"a":1}' }],
     ["/set/foo?EX=100", ["-X", "POST", "-d", "$VALUE", ...AUTH], { result: "OK" }],
-    ["/ttl/foo", AUTH, { result: 100 }],
+    ["/ttl/foo", AUTH, TTL],
     ["/get/foo", AUTH, { result: "$VALUE" }],
     ["", ["-X", "POST", "-d", '["SET", "foo", "bar", "EX", 100]', ...AUTH], { result: "OK" }],
     ["/get", AUTH, { error: "ERR wrong number of arguments for 'get' command" }, 400],
@@ -105,13 +107,18 @@ describeWith("curl")("Upstash's examples", () => {
   }
 
   test("each request has the answer of the page", async () => {
+    let previousStartMs = 0;
     for (const [path, args, want, status = 200] of EXAMPLES) {
+      const startMs = performance.now();
       const run = start(path, [...args, "-w", "\n%{http_code}"]);
       await run.ended;
       const end = run.text.lastIndexOf("\n");
       const body = run.text.slice(0, end);
       const answer = typeof want === "string" ? body : JSON.parse(body);
       expect([path, Number(run.text.slice(end + 1)), answer]).toEqual([path, status, want]);
+      const elapsedS = (performance.now() - previousStartMs) / 1000;
+      if (want === TTL) expect(answer.result).toBeWithin(99 - elapsedS, 101);
+      previousStartMs = startMs;
     }
   }, 300_000);
 

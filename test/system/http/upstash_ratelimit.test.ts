@@ -9,6 +9,8 @@ type MultiRegionConfig = ConstructorParameters<typeof MultiRegionRatelimit>[0];
 
 /** So long that practically no window ends during a test. */
 const LONG = "36500 d";
+/** By default, a limiter lets a request pass if the server has not answered in five seconds. */
+const NO_TIMEOUT = { timeout: 0 };
 
 describe("@upstash/ratelimit", () => {
   let server: Server;
@@ -47,13 +49,20 @@ describe("@upstash/ratelimit", () => {
   for (const [name, limiter] of Object.entries(limiters)) {
     test(`${name} lets five of ten pass`, async () => {
       await spend(
-        new Ratelimit({ redis, limiter: limiter(), prefix: name, ephemeralCache: false }),
+        new Ratelimit({
+          ...NO_TIMEOUT,
+          redis,
+          limiter: limiter(),
+          prefix: name,
+          ephemeralCache: false,
+        }),
       );
     });
   }
 
   test("cachedFixedWindow counts on the server what its cache let pass", async () => {
     const limiter = new Ratelimit({
+      ...NO_TIMEOUT,
       redis,
       limiter: Ratelimit.cachedFixedWindow(5, LONG),
       prefix: "cached",
@@ -73,6 +82,7 @@ describe("@upstash/ratelimit", () => {
       const limiter = MultiRegionRatelimit[name](5, LONG);
       await spend(
         new MultiRegionRatelimit({
+          ...NO_TIMEOUT,
           // The types come from another copy of the SDK.
           redis: [redis] as unknown as MultiRegionConfig["redis"],
           limiter,
@@ -85,6 +95,7 @@ describe("@upstash/ratelimit", () => {
 
   test("a rate per request, limits that change, and waiting for a slot", async () => {
     const limiter = new Ratelimit({
+      ...NO_TIMEOUT,
       redis,
       limiter: Ratelimit.fixedWindow(5, LONG),
       prefix: "dynamic",
@@ -97,6 +108,7 @@ describe("@upstash/ratelimit", () => {
     expect(await limiter.getDynamicLimit()).toEqual({ dynamicLimit: 100 });
     expect((await limiter.limit("someone else")).remaining).toBe(99);
     const narrow = new Ratelimit({
+      ...NO_TIMEOUT,
       redis,
       limiter: Ratelimit.fixedWindow(1, "200 ms"),
       prefix: "narrow",

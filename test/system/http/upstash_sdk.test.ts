@@ -162,7 +162,7 @@ for (const { runtime, isMissing, title } of TURNS) {
 
     testOnce("scan, expiry and read your writes", async () => {
       const names = Array.from({ length: 30 }, (_, i) => `scan:${i}`);
-      for (const name of names) await redis.set(name, "x", { ex: 100 });
+      for (const name of names) await redis.set(name, "x", { ex: 10_000 });
       const found = new Set<string>();
       let cursor = "0";
       do {
@@ -171,7 +171,7 @@ for (const { runtime, isMissing, title } of TURNS) {
         cursor = next;
       } while (cursor !== "0");
       expect([...found].sort()).toEqual(names.sort());
-      expect(await redis.ttl("scan:1")).toBeWithin(90, 101);
+      expect(await redis.ttl("scan:1")).toBeWithin(9000, 10_001);
     });
 
     testOnce("replies of the shapes that the SDK expects", async () => {
@@ -200,8 +200,8 @@ for (const { runtime, isMissing, title } of TURNS) {
         ]],
         [await redis.hgetall("fields"), { a: "x", b: { v: 1 }, n: 12 }],
         [await redis.hmget("fields", "a", "q"), { a: "x", q: null }],
-        [await redis.hgetex("fields", { ex: 100 }, "a", "q"), { a: "x", q: null }],
-        [await redis.httl("fields", ["a", "b", "q"]), [100, -1, -2]],
+        [await redis.hgetex("fields", { ex: 10_000 }, "a", "q"), { a: "x", q: null }],
+        [await redis.httl("fields", ["a", "b", "q"]), [expect.closeTo(10_000, -3), -1, -2]],
         [await redis.hsetex("fields", { conditional: "FNX" }, { a: "y" }), 0],
         [await redis.hgetdel("fields", "a"), { a: "x" }],
         [await redis.hgetall("missing"), null],
