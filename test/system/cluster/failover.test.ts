@@ -28,7 +28,9 @@ let cluster: ManualCluster;
 let plain: TestCluster;
 
 beforeAll(async () => {
-  [cluster, plain] = await Promise.all([ManualCluster.start(), TestCluster.start()]);
+  // With stretched failure detectors, replacing a frozen leader may take the usual request timeout.
+  const args = ["--request-timeout=60s"];
+  [cluster, plain] = await Promise.all([ManualCluster.start({ args }), TestCluster.start()]);
 }, LONG);
 afterAll(cleanupAll);
 
@@ -149,7 +151,13 @@ test("with two of three nodes down only stale reads are served", async () => {
   await cluster.leader();
   await until(async () => await survivor.command("SET", "key", "again") === "OK", "a write");
   expect(await stale.command("CLIENT", "CONSISTENCY", "linearizable")).toBe("OK");
-  expect(await stale.command("GET", "key")).toBe("again");
+  // A slow machine may exceed the short request timeout of this cluster.
+  let value = "";
+  await until(async () => {
+    value = textOf(await stale.command("GET", "key"));
+    return !value.startsWith("CLUSTERDOWN ");
+  }, "a linearizable read");
+  expect(value).toBe("again");
   await cluster.stop();
 }, LONG);
 

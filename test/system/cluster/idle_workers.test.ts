@@ -7,13 +7,15 @@ import { field, untilField } from "./pops.ts";
 
 const WORKERS = 50;
 const TIMEOUT_MS = 500;
+/** With stretched failure detectors, replacing a frozen leader may take the usual timeout. */
+const PATIENT = ["--request-timeout=60s"];
 
 let cluster: TestCluster;
 let leader: ClusterNode;
 const ports = { leader: 0, follower: 0, proxy: 0 };
 
 beforeAll(async () => {
-  cluster = await TestCluster.start();
+  cluster = await TestCluster.start({ args: PATIENT });
   leader = await cluster.leader();
   ports.leader = leader.port;
   ports.follower = (await cluster.followers())[0].port;
@@ -88,9 +90,10 @@ test("idle workers at a follower share entries, and get their jobs", () =>
     const startMs = performance.now();
     const before = await applied();
     await sleep(2000);
+    await until(async () => await applied() > before, "an entry");
     const perSecond = (await applied() - before) / (performance.now() - startMs) * 1000;
     // Without sharing, there are 200.
-    expect(perSecond).toBeWithin(1, 60);
+    expect(perSecond).toBeLessThan(60);
     await expectJobsArrive(jobs);
   }));
 
@@ -132,12 +135,22 @@ test.each(
 });
 
 test("a wait that enters the log keeps its timeout", async () => {
+  const blocked = () => field(leader.port, "blocked_clients");
+  const worker = await RespClient.open(leader.port);
   const startMs = performance.now();
-  const { reply } = await blockedBy(ports.leader, "BLPOP", "none", "3");
+  let endMs: number | undefined;
+  const reply = worker.command("BLPOP", "none", "3").finally(() => endMs = performance.now());
+  await until(async () => endMs !== undefined || await blocked() === 1, "the wait");
   await sleep(2000);
   await leader.command("EVAL", "redis.call('INCR', 'beats')", "0");
+  // This timeout is due after the first one, unless the first one has begun again.
+  expect(await leader.command("BLPOP", "other", "1.5")).toBeNull();
+  // The entry that ends the first wait is applied before this write.
+  await leader.command("INCR", "beats");
+  expect(await blocked()).toBe(0);
   expect(await reply).toBeNull();
-  expect(performance.now() - startMs).toBeWithin(2995, 4990);
+  expect(endMs! - startMs).toBeGreaterThan(2995);
+  worker.close();
 });
 
 test.each(["leader", "follower"] as const)(
@@ -148,12 +161,12 @@ test.each(["leader", "follower"] as const)(
       const id = String(await worker.command("CLIENT", "ID"));
       const listed = async () => String(await admin.command("CLIENT", "LIST", "ID", id));
       const blocked = () => until(async () => /flags=b/.test(await listed()), "the wait");
-      const reply = pop(worker, "own", 3000);
+      const reply = pop(worker, "own", 600_000);
       await blocked();
       expect(await admin.command("CLIENT", "UNBLOCK", id, "ERROR")).toBe(1);
       expect(await reply).toMatchObject({ text: expect.stringMatching(/^UNBLOCKED/) });
 
-      pop(worker, "own", 3000).catch(() => {});
+      pop(worker, "own", 600_000).catch(() => {});
       await blocked();
       worker.close();
       await until(async () => await listed() === "", "the close");
@@ -181,7 +194,7 @@ test.each(["kill", "freeze", "stop"] as const)(
   async (fault) => {
     await cluster.formed();
     leader = await cluster.leader();
-    const proxy = await startProxy(cluster.nodes.map(({ port }) => port));
+    const proxy = await startProxy(cluster.nodes.map(({ port }) => port), PATIENT);
     const workers: RespClient[] = [];
     for (let left = 5; left > 0; left--) {
       const worker = await RespClient.open(proxy.port);

@@ -1,7 +1,7 @@
 // Data that have expired behind many other keys, and so wait for their deletion.
 
 import { afterAll, expect, test } from "bun:test";
-import { cleanupAll, sleep, startBalsa, until } from "../harness.ts";
+import { cleanupAll, startBalsa, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 
 afterAll(cleanupAll);
@@ -12,26 +12,37 @@ const EXPIRE_BEHIND_OTHERS = `
   redis.call('HSETEX', 'doc:gone', 'PX', 2, 'FIELDS', 1, 'tag', 'old')
   redis.call('PEXPIRE', 'doc:gone', 600000)
   redis.call('HSET', 'doc:part', 'price', 5)
-  redis.call('HSETEX', 'doc:part', 'PX', 2, 'FIELDS', 1, 'tag', 'old')`;
+  redis.call('HSETEX', 'doc:part', 'PX', 2, 'FIELDS', 1, 'tag', 'old')
+  redis.call('SET', 'last', 'x')`;
 
 test("searches, writes and keyspace events treat expired data as deleted", async () => {
   const { port } = await startBalsa({ args: ["--notify-keyspace-events", "KAn"] });
   const [client, subscriber] = [await RespClient.open(port), await RespClient.open(port)];
   const ask = (line: string) => client.command(...line.split(" "));
   await ask("FT.CREATE docs PREFIX 1 doc: SCHEMA tag TAG SORTABLE price NUMERIC");
-  await client.command("EVAL", EXPIRE_BEHIND_OTHERS, "0");
   await subscriber.command("PSUBSCRIBE", "__keyspace@0__:[dl]*");
-  await sleep(5);
-
-  expect(await ask("FT.SEARCH docs @tag:{old}")).toEqual([0]);
-  expect(await ask("FT.SEARCH docs -@tag:{old}")).toEqual([1, "doc:part", ["price", "5"]]);
-  expect(await ask("FT.AGGREGATE docs * GROUPBY 1 @tag")).toEqual([1, ["tag", null]]);
-  expect(await ask("KEYS doc:*")).toEqual(["doc:part"]);
-  expect(await ask("SET lock new NX")).toBe("OK");
-  expect([await ask("HSET doc:gone tag new"), await ask("TTL doc:gone")]).toEqual([1, -1]);
+  const checks: [request: string, reply: unknown][] = [
+    ["DEBUG SLEEP 0.005", "OK"],
+    ["FT.SEARCH docs @tag:{old}", [0]],
+    ["FT.SEARCH docs -@tag:{old}", [1, "doc:part", ["price", "5"]]],
+    ["FT.AGGREGATE docs * GROUPBY 1 @tag", [1, ["tag", null]]],
+    ["KEYS doc:*", ["doc:part"]],
+    ["SET lock new NX", "OK"],
+    ["HSET doc:gone tag new", 1],
+    ["TTL doc:gone", -1],
+  ];
+  // In one pipeline, because the node would delete the backlog while this process is delayed.
+  const [, ...replies] = await client.pipeline([
+    ["EVAL", EXPIRE_BEHIND_OTHERS, "0"],
+    ...checks.map(([request]) => request.split(" ")),
+    ["DBSIZE"],
+  ]);
+  expect(checks.map(([request], at): unknown => [request, replies[at]])).toEqual(checks);
   // Otherwise the checks above would have met deleted data.
-  expect(await ask("DBSIZE")).toBeGreaterThan(3);
+  expect(replies.at(-1)).toBeGreaterThan(4);
 
+  // Skip the events of the script.
+  while (!String(await subscriber.read()).endsWith(":last,set"));
   const events: string[] = [];
   while (events.length < 7) {
     const [, , channel, event] = await subscriber.read() as string[];
@@ -41,5 +52,5 @@ test("searches, writes and keyspace events treat expired data as deleted", async
     ...["lock expired", "lock new", "lock set"],
     ...["doc:gone hexpired", "doc:gone del", "doc:gone new", "doc:gone hset"],
   ]);
-  await until(async () => await ask("DBSIZE") === 3, "the deletion of the other keys");
+  await until(async () => await ask("DBSIZE") === 4, "the deletion of the other keys");
 });

@@ -33,8 +33,10 @@ test("keys that clients read on followers stay, and all nodes have the same data
   const read = names("old", 100);
   await new Promise((resolve) => setTimeout(resolve, 2100));
   await reader.pipeline(read.map((key) => ["GET", key]));
-  // Nothing shows when the leader has got the follower's report of these reads.
-  await new Promise((resolve) => setTimeout(resolve, 2000));
+  // The follower reports these reads on a timer that is due before this timeout. Its next write
+  // reaches the leader after the report.
+  await reader.command("WAIT", "9", "2000");
+  await reader.command("SET", "reported", "1");
   await fill("new", 400);
   expect(await writer.command("EXISTS", ...read)).toBeGreaterThanOrEqual(90);
   await until(async () => {

@@ -129,11 +129,14 @@ export class Network {
     return made;
   }
 
-  /** Waits for a probe of an idle proxy. It measures time in their intervals, not by a clock. */
+  /**
+   * Waits for two probes of an idle proxy. It measures time in their intervals, not by a clock, so
+   * a whole interval has then passed for it, even if it was paused.
+   */
   async probed(): Promise<void> {
     await sleep(500);
     const before = this.#sends;
-    await until(() => this.#sends > before, "the proxy's probe");
+    await until(() => this.#sends >= before + 2, "the proxy's probes");
   }
 
   /** Until the next break, also on new connections. */

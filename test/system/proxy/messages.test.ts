@@ -13,7 +13,7 @@ const allServe = () =>
   until(async () => await metricOf(proxy, "serving_nodes") === 3, "three nodes");
 
 beforeAll(async () => {
-  cluster = await TestCluster.start();
+  cluster = await TestCluster.start({ args: ["--request-timeout=60s"] });
   proxy = await startProxy(cluster.nodes.map(({ port }) => port), ["--request-timeout=60s"]);
   await allServe();
 }, 300_000);
@@ -153,8 +153,7 @@ test("a subscriber is closed only if what it has missed is no longer kept", asyn
   };
   // The cursors of idle subscribers keep up with the messages of other channels.
   await flood();
-  await admin.command("PING");
-  await sleep(100);
+  await network.probed();
   network.break();
   await admin.command("PUBLISH", "rare", "1");
   await until(() => listener.payloads.length + stream.payloads.length === 3, "the replay");

@@ -16,7 +16,7 @@ const words = (text: string) => text.split("; ").map((line) => line.split(" "));
 const run = async (at: RespClient, text: string) => (await at.pipeline(words(text))).map(textOf);
 const url = (path: string) => `http://127.0.0.1:${proxy.httpPort}${path}`;
 const untilReply = (text: string, reply: unknown) =>
-  until(async () => `${await run(direct, text)}` === `${reply}`, text, 20_000);
+  until(async () => `${await run(direct, text)}` === `${reply}`, text);
 
 async function startAgain() {
   node = await startBalsa({
@@ -321,7 +321,6 @@ test("a client that goes on sending after a protocol error is disconnected", asy
       return socket.destroyed;
     },
     "the close",
-    20_000,
   );
   expect(await run(client, "PING")).toEqual(["PONG"]);
 });
@@ -361,7 +360,7 @@ test("the node's timeout frees the client slots of leaked connections", async ()
     const leaked = connect({ port, host: "127.0.0.1", allowHalfOpen: true }).resume();
     leaked.on("error", () => {}).write(request);
     await new Promise((resolve) => leaked.on("end", resolve).on("close", resolve));
-    await until(async () => await ping(port) === "PONG", "a free place", 20_000);
+    await until(async () => await ping(port) === "PONG", "a free place");
     leaked.destroy();
   }));
 });
