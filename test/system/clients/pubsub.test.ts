@@ -138,9 +138,10 @@ for (const [name, script] of Object.entries(SCRIPTS)) {
 
 test("a subscription is known everywhere once it is confirmed, and gone with its client", async () => {
   const [a, b, c] = trio.ports;
-  for (let i = 0; i < 50; i++) {
+  const orders = [[a, b, c], [a, c, b], [b, a, c], [b, c, a], [c, a, b], [c, b, a]];
+  for (const [i, ports] of orders.entries()) {
     const heard = await converse(
-      [a, b, c],
+      ports,
       `
       s: SUBSCRIBE c${i}
       t: PSUBSCRIBE c${i}*
