@@ -82,6 +82,8 @@ export const WITH_SERVERS = [
 const DETECTOR_SCALE = "10";
 /** These keep the usual detectors. A released program has no switch for them. */
 const WITH_USUAL_DETECTORS = ["test/released/rolling_upgrade.test.ts"];
+/** These long files run like those of the gate, because their subject is no silent node. */
+const LONG_AND_STRETCHED = ["test/system/shards/replace.test.ts"];
 /**
  * Chromium aborts its requests when a network interface changes, and other files add bridges. So
  * these get a network namespace. Without the right to create one, no file can add a bridge either.
@@ -122,7 +124,7 @@ export function jobNameOf(file: string): string {
 export function fileJobs(files: readonly string[]): Job[] {
   return [...Map.groupBy(files, jobNameOf)].map(([name, group]) => {
     const tier = tierOf(group[0]);
-    if (tier === "long") return longJob(name);
+    if (tier === "long" && !isIn(LONG_AND_STRETCHED, name)) return longJob(name);
     const job = tier === "quick" ? testJob(name, group, {}) : gateJob(name);
     if (!isIn(WITH_SERVERS, name) || isIn(WITH_USUAL_DETECTORS, name)) return job;
     return { ...job, env: { BALSA_TEST_DETECTOR_SCALE: DETECTOR_SCALE, ...job.env } };

@@ -44,7 +44,7 @@ export const GATE = [
   "test/system/clients/{settings,statistics,streams,totals}.test.ts",
   "test/system/clients/{tracking,transactions,wait}.test.ts",
   "test/system/cluster/{config_rewrite,failover,idle_workers}.test.ts",
-  "test/system/cluster/{join_credentials,members,memory_durability,new_cluster,noops}.test.ts",
+  "test/system/cluster/{join_credentials,keepalives,members,memory_durability,new_cluster,noops}.test.ts",
   "test/system/cluster/{second_cluster,unknown_leader}.test.ts",
   "test/system/commands/{expiry_backlog,large_values,patched_strings,pipelined_locals}.test.ts",
   "test/system/commands/{pop_delivery,redis_8,value_bytes}.test.ts",

@@ -1,5 +1,6 @@
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
+import { DETECTOR_SCALE } from "../../base/test_switch.ts";
 import { REQUEST_TIMEOUT_MS } from "../../constants.ts";
 import { err, unknownOutcome } from "../../resp/reply.ts";
 import { packReply } from "../../resp/reply_pack.ts";
@@ -16,7 +17,7 @@ import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler, Peers } from "../../transport/peers.ts";
 
 /** How long a request waits for a new connection to open. */
-const CONNECT_MS = 1000;
+const CONNECT_MS = 1000 * DETECTOR_SCALE;
 /** The limit on the total size of the unanswered requests to one node. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 /** The overhead that is added to the size of each request's arguments. */
