@@ -36,6 +36,17 @@ test("an entry that needs an fsync delays the entries after it", () => {
   expect(commits()).toEqual([4, 3]);
 });
 
+test("nothing is committed in memory while a change of members is uncommitted", () => {
+  const { node, receives, commits } = leading();
+  node.raft.propose(DATA, undefined, true);
+  expect(node.raft.changeMembership({ kind: "add_learner", id: 4, address: "n4" }).ok).toBe(true);
+  node.drain();
+  for (const from of [2, 3]) receives(from, 3);
+  expect(commits()).toEqual([1, 1]);
+  node.matches(2, 3);
+  expect(commits()).toEqual([3, 3]);
+});
+
 test("a learner is neither waited for, nor told of commits in memory", () => {
   const { node, receives } = leading({ learners: [4] });
   node.matches(4, 1);
