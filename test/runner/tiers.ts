@@ -32,7 +32,7 @@ export const GATE = [
   "test/released/{released,rolling_upgrade,same_results,table}.test.ts",
   "test/runtime/{next_turn,start_settings}.test.ts",
   "test/scripting/lua_engine.test.ts",
-  "test/simulator/{busy,coverage,proxy,seeds,slow_nodes,stored_seeds,workers}.test.ts",
+  "test/simulator/{busy,coverage,proxy,slow_nodes,stored_seeds,workers}.test.ts",
   "test/storage/{at_start,data_directory,redis_operations_fuzz}.test.ts",
   "test/storage/{keys/kill,pages/tree,sqlite/load}.test.ts",
   "test/storage/log/{crash,failure}.test.ts",
@@ -73,7 +73,7 @@ export const LONG = [
   "test/runtime/contract/**",
   "test/runtime/memory.test.ts",
   "test/server/state_machine/{memory,work}_limit.test.ts",
-  "test/simulator/false_alarms.test.ts",
+  "test/simulator/{false_alarms,other_stored_seeds,seeds}.test.ts",
 ];
 
 /** Whether a path matches one of the glob patterns. */

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { simulate } from "../../src/simulator/simulation.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 
-// The runs of CI. Each has a fixed part of the faults and of the acceptance test, so that a change
+// The runs of the gate. Each has a fixed part of the faults and of the acceptance test, so that a change
 // to the program does not change what they reach. The remainders of the seed choose the rest: the
 // level of durability, tenants, evictions, publishers, slow reads and the last fault.
 

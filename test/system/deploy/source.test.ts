@@ -1,4 +1,4 @@
-// In CI, the other tests run the executable and the bundle of the npm package.
+// In .ci/run and .ci/long, the other tests run the executable and the bundle of the npm package.
 import { afterAll, expect, test } from "bun:test";
 import { SCRIPT_TURNS } from "../../machine.ts";
 import { TestCluster } from "../cluster/cluster.ts";

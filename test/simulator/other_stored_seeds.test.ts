@@ -1,0 +1,3 @@
+import { seedRuns, testRuns } from "./planting/seed_runs.ts";
+
+testRuns(seedRuns().long);
