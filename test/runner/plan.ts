@@ -142,7 +142,8 @@ export function furtherLongJobs(selected: readonly string[], firstSeed: number):
 }
 
 function gateJob(file: string): Job {
-  const servers = serversOf(file, build("BALSA_TEST_BINARY"));
+  const given = process.env.BALSA_TEST_BINARY ?? process.env.BALSA_BINARY;
+  const servers = serversOf(file, given ?? build("BALSA_TEST_BINARY"));
   return withLoad(testJob(file, [file], servers));
 }
 

@@ -45,13 +45,17 @@ function descendantsOf(root: number): number[] {
 /** A server that its test has stopped or traces is left alone. */
 function isRunningServer(pid: number): boolean {
   return /(balsa|balsa\.js|main\.ts)\0(serve|proxy)\0/.test(read(pid, "cmdline")) &&
-    /^[RSD]/.test(statusOf(pid, "State")) && statusOf(pid, "TracerPid") === "0";
+    /^[RSD]/.test(statusOf(pid, "State")) && !hasPendingStop(pid) &&
+    statusOf(pid, "TracerPid") === "0";
 }
 
 /** Whether the test has stopped the server during the pause. Its signal is then still pending. */
 function isStoppedAgain(pid: number): boolean {
-  return statusOf(pid, "State").startsWith("T") &&
-    (BigInt(`0x0${statusOf(pid, "ShdPnd")}`) & SIGSTOP_BIT) !== 0n;
+  return statusOf(pid, "State").startsWith("T") && hasPendingStop(pid);
+}
+
+function hasPendingStop(pid: number): boolean {
+  return (BigInt(`0x0${statusOf(pid, "ShdPnd")}`) & SIGSTOP_BIT) !== 0n;
 }
 
 function statusOf(pid: number, field: string): string {
