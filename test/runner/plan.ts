@@ -126,9 +126,16 @@ export function fileJobs(files: readonly string[]): Job[] {
     const tier = tierOf(group[0]);
     if (tier === "long" && !isIn(LONG_AND_STRETCHED, name)) return longJob(name);
     const job = tier === "quick" ? testJob(name, group, {}) : gateJob(name);
-    if (!isIn(WITH_SERVERS, name) || isIn(WITH_USUAL_DETECTORS, name)) return job;
-    return { ...job, env: { BALSA_TEST_DETECTOR_SCALE: DETECTOR_SCALE, ...job.env } };
+    return { ...job, env: { ...detectorsOf(group[0]), ...job.env } };
   });
+}
+
+/** Returns the variable that stretches the failure detectors, if a file runs with it. */
+export function detectorsOf(file: string): Record<string, string> {
+  const isStretched = tierOf(file) === "long"
+    ? isIn(LONG_AND_STRETCHED, file)
+    : isIn(WITH_SERVERS, jobNameOf(file)) && !isIn(WITH_USUAL_DETECTORS, file);
+  return isStretched ? { BALSA_TEST_DETECTOR_SCALE: DETECTOR_SCALE } : {};
 }
 
 /** Returns the jobs that the long tier has besides its files, as far as `selected` names them. */

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { SIMULATOR_TUNING } from "../../../src/simulator/tuning.ts";
+import { detectorsOf } from "../../runner/plan.ts";
 import { patchesIn, ROOT, ScratchCopy } from "./scratch_copy.ts";
 import { search, seedsToTry } from "./search.ts";
 import { MUTANTS_FOLDER, readSeeds, readTests, shardsFor, storeSeed } from "./stored_seeds.ts";
@@ -30,13 +31,7 @@ async function runBun(
   const child = spawn(process.execPath, args, {
     cwd,
     // Servers must run from the patched source.
-    env: {
-      ...variables,
-      ...process.env,
-      NO_COLOR: "1",
-      BALSA_RUNTIME: "bun",
-      BALSA_TEST_EXHAUSTIVE: "1",
-    },
+    env: { ...variables, ...process.env, NO_COLOR: "1", BALSA_RUNTIME: "bun" },
     stdio: ["ignore", "pipe", "pipe"],
     timeout: TIME_OUT_MS,
   });
@@ -69,11 +64,13 @@ async function passes(key: string, run: () => Promise<Run>): Promise<boolean> {
   return (await controls.get(key)!).status === 0;
 }
 
+/** Runs the test as its tier does, so a bug that is found here also fails that tier. */
 async function judgeByTest(path: string, file: string, title: string): Promise<Verdict> {
   const args = ["test", "--timeout", "120000", `./${file}`, "-t", title];
-  const verdict = testVerdict(await runBun(path, args));
+  const run = (cwd: string) => runBun(cwd, args, detectorsOf(file));
+  const verdict = testVerdict(await run(path));
   if (verdict.kind !== "found") return verdict;
-  if (await passes(`${file} ${title}`, () => runBun(ROOT, args))) return verdict;
+  if (await passes(`${file} ${title}`, () => run(ROOT))) return verdict;
   return inconclusive(`"${title}" also fails without the patch`);
 }
 
