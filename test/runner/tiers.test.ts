@@ -8,7 +8,7 @@ import { readTimings, RECORDED } from "./timings.ts";
 
 /** Processor seconds on the reference machine. docs/internals/testing.md derives them. */
 const QUICK_BUDGET = 170;
-const GATE_BUDGET = 1600;
+const GATE_BUDGET = 1250;
 
 const naming = (files, pattern) =>
   files.filter((file) => !file.startsWith("test/runner/"))
