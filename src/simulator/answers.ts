@@ -8,8 +8,8 @@ const SILENCE_MS_MAX = 300_000;
 
 /**
  * Waits until a healed cluster has answered all requests that `isOwed` an answer. Clients have
- * stopped, so it is enough that the answers keep coming. Returns false after a violation. How soon an
- * answer must come is the subject of test/simulator/deadlines.test.ts.
+ * stopped, so it is enough that the answers keep coming. Returns false after a violation. How soon
+ * an answer must come is the subject of test/simulator/deadlines.test.ts.
  */
 export async function awaitAnswers(
   { world, within }: Pick<AcceptanceOptions, "world" | "within">,

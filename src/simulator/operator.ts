@@ -8,9 +8,10 @@ import type { World } from "./world.ts";
 const LOOK_INTERVAL_MS = 250;
 
 /**
- * Does what the manual asks of an operator once the faults have healed, and nothing that the cluster
- * must do by itself. The nemesis starts stopped nodes, and gives removed ones an empty directory.
- * That leaves `balsa remove` for the ID of a lost node (docs/operations.md, "Replace a machine").
+ * Does what the manual asks of an operator once the faults have healed, and nothing that the
+ * cluster must do by itself. The nemesis starts stopped nodes, and gives removed ones an empty
+ * directory. That leaves `balsa remove` for the ID of a lost node (docs/operations.md, "Replace a
+ * machine").
  */
 export class Operator {
   readonly #world: World;

@@ -376,8 +376,8 @@ class Simulation {
 
   /**
    * Runs the checks that a cluster returns from the random faults. If it is stuck, the run is void
-   * unless the true state allows a recovery. That is judged last, because a damaged node may give up
-   * its log long after the faults have healed.
+   * unless the true state allows a recovery. That is judged last, because a damaged node may give
+   * up its log long after the faults have healed.
    */
   async #expectRecovery<T>(check: () => Promise<T>): Promise<T> {
     const result = await check();
