@@ -1,11 +1,17 @@
 // Runs the tests of a tier. `npm test`, .ci/run and .ci/long call it.
 import { availableParallelism, constants } from "node:os";
-import { join } from "node:path";
+import { isAbsolute, join, relative } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { messageOf } from "../src/base/errors.ts";
 import { ROOT } from "./repository.ts";
-import { affectedBy, changedFiles, NEW_SEEDS, RELEASE_CHECK } from "./runner/areas.ts";
+import {
+  affectedBy,
+  changedFiles,
+  NEW_SEEDS,
+  RELEASE_CHECK,
+  selectsEverything,
+} from "./runner/areas.ts";
 import { type Job, type Result, runJob } from "./runner/job.ts";
 import { Journal, keyOf } from "./runner/journal.ts";
 import {
@@ -22,6 +28,7 @@ import { filesOf, isIn, type Tier } from "./runner/tiers.ts";
 import { MEASURED, readTimings, RECORDED, writeTimings } from "./runner/timings.ts";
 
 const USAGE = `Usage: bun test/run.ts quick|gate|long|all [OPTION…] [PATH…]
+\`npm test --\`, .ci/run, .ci/long and \`npm run test:all --\` name the tier, and pass on the rest.
 
   PATH            only the files whose path contains it
   --changed       only the files of the areas that this branch has changed
@@ -34,7 +41,7 @@ const USAGE = `Usage: bun test/run.ts quick|gate|long|all [OPTION…] [PATH…]
 
 const LONGER_TIERS =
   `These were the quick tests. The longer tiers install what they need, on Debian:
-  .ci/run   adds the simulator, released data, Redis as a reference and real clusters (20 minutes)
+  .ci/run   adds the simulator, released data, Redis as a reference and real clusters
   .ci/long  runs the rest: full-size loads, upgrades, packaging, browsers, other projects' clients`;
 
 const TIERS: Readonly<Record<string, readonly Tier[]>> = {
@@ -59,7 +66,7 @@ try {
 }
 
 async function main(): Promise<number> {
-  const { values, positionals: [tierName, ...paths] } = parseArgs({
+  const { values, positionals: [tierName, ...given] } = parseArgs({
     allowPositionals: true,
     options: {
       changed: { type: "boolean" },
@@ -69,7 +76,7 @@ async function main(): Promise<number> {
       stress: { type: "boolean" },
       repeat: { type: "string", default: "3" },
       "busy-loops": { type: "string", default: `${availableParallelism()}` },
-      help: { type: "boolean" },
+      help: { type: "boolean", short: "h" },
     },
   });
   if (values.help) {
@@ -81,21 +88,28 @@ async function main(): Promise<number> {
   if (!/^[1-9]\d*$/.test(values.repeat)) throw new Error(`--repeat takes a count from 1`);
   if (!/^\d+$/.test(values["busy-loops"])) throw new Error(`--busy-loops takes a count`);
 
+  const paths = given.map((path) => (isAbsolute(path) ? relative(ROOT, path) : path))
+    .map((path) => path.replace(/^\.\//, ""));
   const isWanted = (name: string) =>
-    (paths.length === 0 || paths.some((part) => name.includes(part.replace(/^\.\//, "")))) &&
+    (paths.length === 0 || paths.some((part) => name.includes(part))) &&
     (!values.stress || isIn(WITH_SERVERS, jobNameOf(name)));
   let files = filesOf(...tiers).filter(isWanted);
   let further = tiers.includes("long") ? furtherNames(tiers).filter(isWanted) : [];
-  if (files.length + further.length === 0) {
-    throw new Error(
-      `Cannot find such tests in the tier "${tierName}". To search every tier: ` +
-        `npm run test:all -- ${paths.join(" ")}`,
-    );
-  }
-  if (values.changed || values.since !== undefined) {
+  const unmatched = paths.find((part) =>
+    ![...files, ...further].some((name) => name.includes(part))
+  );
+  if (unmatched !== undefined) throw new Error(explainUnmatched(unmatched, tiers));
+  const selectsChanged = values.changed || values.since !== undefined;
+  if (selectsChanged) {
     const changed = changedFiles(values.since);
     if (changed.length === 0) throw new Error("Nothing has changed: name a commit with --since");
     [files, further] = [affectedBy(changed, files), affectedBy(changed, further)];
+    const widest = changed.find(selectsEverything);
+    console.error(
+      widest === undefined
+        ? `Selected ${files.length + further.length} test files for ${changed.length} changed files`
+        : `Selected every test file, because ${widest} belongs to no area`,
+    );
   }
   if (values.list) {
     console.log([...files, ...further].join("\n"));
@@ -110,10 +124,22 @@ async function main(): Promise<number> {
   const results = values.stress
     ? await stress(jobs, Number(values.repeat), Number(values["busy-loops"]))
     : await runOnce(jobs, journal);
+  // The quick files share jobs, so a selection would give a job too short a time.
+  const isWhole = ({ name }: Result) =>
+    (paths.length === 0 && !selectsChanged) || files.includes(name);
+  if (!values.stress) storeTimings(results.filter(isWhole));
   const { lines, hasPassed } = summaryOf(results);
   if (tierName === "quick") console.log(`\n${LONGER_TIERS}`);
   console.log(`\n${lines.join("\n")}`);
   return hasPassed ? 0 : 1;
+}
+
+function explainUnmatched(path: string, tiers: readonly Tier[]): string {
+  const matches = (file: string) => file.includes(path);
+  if (filesOf(...tiers).some(matches)) return `Cannot stress ${path}: these tests start no servers`;
+  return filesOf(...TIERS.all).some(matches)
+    ? `Cannot find ${path} in this tier. To run it: npm run test:all -- ${path}`
+    : `Cannot find a test file with ${path} in its path`;
 }
 
 /** The jobs of the long tier that are not its own files. */
@@ -123,7 +149,7 @@ function furtherNames(tiers: readonly Tier[]): string[] {
   return [...onAot, RELEASE_CHECK, NEW_SEEDS];
 }
 
-/** Runs each job that the journal does not have yet, and stores the times of those that pass. */
+/** Runs each job that the journal does not have yet. */
 async function runOnce(jobs: readonly Job[], journal: Journal | undefined): Promise<Result[]> {
   const results = [...journal?.results ?? []];
   if (results.length > 0) {
@@ -135,11 +161,14 @@ async function runOnce(jobs: readonly Job[], journal: Journal | undefined): Prom
     results.push(result);
     journal?.add(result);
   });
+  journal?.finish();
+  return results;
+}
+
+function storeTimings(results: readonly Result[]): void {
   const passed = results.filter(({ counts }) => counts.fail === 0);
   const timings = passed.map((result) => [result.name, result] as const);
   writeTimings(MEASURED, new Map([...readTimings(MEASURED), ...timings]));
-  journal?.finish();
-  return results;
 }
 
 async function stress(jobs: readonly Job[], times: number, busyLoops: number): Promise<Result[]> {

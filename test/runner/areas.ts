@@ -71,13 +71,18 @@ export const AREAS: readonly (readonly [source: string, tests: readonly string[]
   ]],
 ];
 
+/** Whether a changed path belongs neither to an area nor to the tests. */
+export function selectsEverything(path: string): boolean {
+  return !path.startsWith("test/") && !AREAS.some(([source]) => isIn([source], path));
+}
+
 /** Returns those of `files` that the changed paths may affect. */
 export function affectedBy(changed: readonly string[], files: readonly string[]): string[] {
+  if (changed.some(selectsEverything)) return [...files];
   const ofTests = usersOf(changed.filter((path) => path.startsWith("test/")));
   const patterns = changed.flatMap((path) => {
     const area = AREAS.find(([source]) => isIn([source], path));
     if (area !== undefined) return area[1];
-    if (!path.startsWith("test/")) return ["**"];
     // Tests also read data and start programs from their folder, without importing them.
     return path.endsWith(".test.ts") || dirname(path) === "test" ? [] : [`${folderOf(path)}/**`];
   });

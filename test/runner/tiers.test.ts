@@ -9,6 +9,7 @@ import { readTimings, RECORDED } from "./timings.ts";
 /** Processor seconds on the reference machine. docs/internals/testing.md derives them. */
 const QUICK_BUDGET = 170;
 const GATE_BUDGET = 1250;
+const ADVICE = "for each, run: npm test; npm run test:all -- PATH && npm run test:record -- PATH";
 
 const naming = (files, pattern) =>
   files.filter((file) => !file.startsWith("test/runner/"))
@@ -48,7 +49,7 @@ test.each([
   const recorded = readTimings(RECORDED);
   const names = [...new Set(filesOf(...tiers).map(jobNameOf))];
   const missing = names.filter((name) => !recorded.has(name));
-  expect(missing, "run these with test:all, and then: npm run test:record").toEqual([]);
+  expect(missing, ADVICE).toEqual([]);
   const seconds = names.reduce((sum, name) => sum + recorded.get(name).processorSeconds, 0);
   expect(seconds, "move files to the long tier, or make them cheaper").toBeLessThan(budget);
 });
